@@ -1,5 +1,6 @@
 /** `futurestore::placeholder`: what the compiler makes of it, and what the node does with that. */
-import { mkdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseDocument } from 'yaml';
 import { jsonOf } from '../../src/client/index.ts';
@@ -153,7 +154,7 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       [notify("[ph(x), Binary(ph(x), '%s')]"), /Binary.*futurestore::lookup/],
       [notify('[ph(x), ph(x).upcase]'), /was altered.*futurestore::lookup/],
       [notify("ph(x, { 'type' => ipv4 }).regsubst('[.]', '-', 'G')"), /was altered.*futurestore::lookup/],
-      [notify('sha256(ph(x))'), /shared\/x appears nowhere.*futurestore::lookup.*line: \d/],
+      [notify('ph(x).length'), /shared\/x appears nowhere.*futurestore::lookup.*line: \d/],
       ['ignoring { i: value => ph(x) }', /appears nowhere/],
       [notify('ph(ph(x))'), /cannot contain a placeholder/],
       [
@@ -213,6 +214,121 @@ describe.skipIf(!hasConcat)('placeholders', () => {
     expect(await compile('notify { n: message => [ph(x), ph(y), ph(y)[0, 8]] }')).toContain(
       'the placeholder was altered',
     );
+  });
+
+  /** Functions as public modules have them. */
+  const writeFunctions = (): void => {
+    const lib = 'environments/production/lib/puppet';
+    const functions = {
+      salted: "salt = SecureRandom.hex(4); value.crypt('$6$' + salt)",
+      account: "{ 'password' => value.unwrap, 'hash' => call_function('md5', value.unwrap) }",
+      rules: 'value.each_with_index.map { |rule, index| "generated_rule_number_#{index} #{rule}" }',
+      taken: "value.delete('path')",
+      declared:
+        "call_function('create_resources', 'notify', { 'inside' => { 'message' => value } }); 'a_constant_result'",
+    };
+    for (const [name, body] of Object.entries(functions)) {
+      const code = `Puppet::Functions.create_function(:${name}) { def ${name}(value); ${body}; end }`;
+      compiler.write(`${lib}/functions/${name}.rb`, code);
+    }
+    mkdirSync(join(node.agents.modules, 'old/lib/puppet/parser/functions'), { recursive: true });
+    writeFileSync(
+      join(node.agents.modules, 'old/lib/puppet/parser/functions/legacy.rb'),
+      'Puppet::Parser::Functions.newfunction(:legacy, type: :rvalue) { |values| values[0].unpack1("H*") }',
+    );
+    node.write('account.erb', 'user <%= @p %> <%= Digest::SHA1.base64digest(@p) %>\n');
+  };
+
+  // Promise: puppet-placeholders
+  test('what is computed from a placeholder fails the compilation if it reaches a resource', async () => {
+    writeFunctions();
+    const erb = (code: string): string => `inline_template('text <%= ${code} %>')`;
+    const expressions = [
+      'sha256("shop:$p")',
+      '"md5${md5($p)}"',
+      'sha1($p).upcase',
+      'sha256($p)[0, 8]',
+      'sha256($p)[20, 24]',
+      'md5(sha256($p))',
+      'md5($p.upcase)',
+      '[$p].map |$one| { md5($one) }',
+      'Deferred(sprintf, ["%s", md5($p)])',
+      'String(Binary("user:$p", "%s"))',
+      '"Basic ${Binary($p, "%s")}"',
+      'salted($p)',
+      'account(Sensitive($p))',
+      'hashed($p)',
+      'legacy($p)',
+      "inline_epp('<%= $p %> <%= sha256($p) %>')",
+      `template('${node.path('account.erb')}')`,
+      erb('Digest::MD5.hexdigest(scope["p"])'),
+      erb('OpenSSL::HMAC.hexdigest("SHA256", scope.lookupvar("p"), "text")'),
+      erb('[@p].pack("m0")'),
+      erb('scope.call_function("md5", [@p])'),
+      'inline_template("<%= Digest::MD5.hexdigest(\'$p\') %>")',
+    ];
+    const start = (type: string): string => `function hashed($value) { md5($value) } $other = ph(y)
+      $p = ph(x, { 'type' => ${type} }) notify { 'intact': message => [$p, $other] }`;
+    const tried = [
+      ...expressions.map((expression) => ['token', expression]),
+      ...['word', 'host', 'ipv4', 'ipv6'].map((type) => [type, 'md5($p)']),
+      ['token', 'Binary($p)'],
+    ];
+    for (const [type = '', expression] of tried) {
+      expect(
+        await compile(`${start(type)} wrapper { 'w': value => Sensitive(${expression}) }`),
+        expression,
+      ).toMatch(
+        /computed from the placeholder for shared\/x is in message of Notify\[inner\].*Deferred\('futurestore::await', \['shared\/x'\]\).*futurestore::lookup/,
+      );
+    }
+    for (const [resource, place] of [
+      ['notify { md5($p): }', 'the title of Notify'],
+      ['notify { n: message => { md5($p) => 1 } }', 'message of Notify'],
+      ['@@ignoring { i: value => md5($p) }', 'value of the exported resource'],
+    ]) {
+      expect(await compile(`${start('token')} ${resource}`)).toMatch(
+        new RegExp(
+          `md5\\(\\) at \\S+site.pp:\\d+ has computed from the placeholder for shared/x is in ${place}`,
+        ),
+      );
+    }
+  });
+
+  test('an unused hash, and other text that a function or a template returns, leave the catalog as with a literal', async () => {
+    writeFunctions();
+    const manifest = (value: string): string => `$p = ${value} $motd = 'Welcome_to_this_machine'
+      $unused = sha256($p)
+      @notify { 'not realized': message => md5($p) }
+      notify { 'copy': message => $p }
+      notify { 'result': message => [
+        sha256('other'), getvar('motd', $p), lookup('futurestore::version', { default_value => $p }),
+        rules([$p, 'local'])[1], taken({ host => $p, path => '/var/lib/application' }), declared($p),
+        "$p,second_element".split(',')[1], ['UPPER_CASE_WORD', $p].downcase[0],
+        inline_epp('<%- |$unread| -%>constant_template_text', { unread => $p }),
+        inline_template('<%= Digest::MD5.hexdigest(@motd) %> <%= @p %>').split(' ')[0],
+      ] }
+      notify { 'random': message => inline_template('<%= @p %> <%= Digest::MD5.hexdigest(rand.to_s) %>') }`;
+    const resultOf = async (value: string): Promise<unknown> => {
+      const facts = { futurestore: { placeholders: true } };
+      const { catalog, error } = await compiler.compile(prelude + manifest(value), { facts });
+      return catalog?.resources.find(({ title }) => title === 'result')?.parameters ?? expect.fail(error);
+    };
+    expect(await resultOf('ph(x)')).toEqual(await resultOf("'literal'"));
+    const passedOn = '$p = ph(x) notify { n: message => $p } ignoring { i: value => sha256($p) }';
+    const catalog = await compile(passedOn);
+    expect(catalog).toContain('futurestore::await');
+    expect(await compile(passedOn)).toBe(catalog);
+  });
+
+  test('a compilation without placeholders renders a template once, also after one with placeholders', async () => {
+    await compile('notify { n: message => ph(x) }');
+    const counted = node.path('count');
+    const code = `File.write("${counted}", "x", mode: "a"); Digest::MD5.hexdigest(scope["p"])`;
+    await compile(
+      `$p = 'Future000000ghjklmnp+qrstvwxz/AAAA==' notify { n: message => inline_template('<%= ${code} %>') }`,
+    );
+    expect(node.read('count')).toBe('x');
   });
 
   test('the node warns once of each word whose value has a dot or a capital, and still uses the value', async () => {

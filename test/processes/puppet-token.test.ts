@@ -4,6 +4,7 @@ import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } fro
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { jsonOf, textOf, type Client } from '../../src/client/index.ts';
+import { CatalogClient } from '../support/catalog-client.ts';
 import { blockAfter } from '../support/markdown.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 import { publicModules } from '../support/public-modules.ts';
@@ -120,5 +121,28 @@ describe.skipIf(missing !== undefined)('nodes of a Puppet server', () => {
     expect(found.stdout.trim().split('\n').sort()).toEqual(
       ['agent.conf', 'join.conf'].map((name) => agents.path(second, 'work', name)),
     );
+  });
+
+  // Promise: puppet-placeholders
+  test('the server refuses a catalog with a hash of a token, but not one that leaves the hash unused', async () => {
+    const client = new CatalogClient(site, cluster.path());
+    const compile = (hash: string, content: string): Promise<unknown> => {
+      writeSite(`$token = futurestore::placeholder('${tokenKey}', { 'type' => 'token' }) $hash = ${hash}
+        file { '/copy': content => inline_template('é <%= @token %> <%= Digest::MD5.hexdigest("other") %>') }
+        file { '/account': content => ${content} }`);
+      return client.compile('hashing.joining', 'joining', { facts: { futurestore: { placeholders: true } } });
+    };
+    for (const hash of [
+      'sha256("é$token")',
+      'md5(sha1($token))[0, 8]',
+      'String(Binary($token, "%s"))',
+      `inline_template('é <%= OpenSSL::HMAC.hexdigest("SHA256", scope["token"], "text") %>')`,
+      `inline_template('<%= Digest::SHA1.base64digest(@token) %>')`,
+    ]) {
+      await expect(compile(hash, '"é $hash"'), hash).rejects.toThrow(
+        `computed from the placeholder for ${tokenKey} is in content of File[/account]`,
+      );
+      expect(JSON.stringify(await compile(hash, 'sha256(other)'))).toContain('futurestore::await');
+    }
   });
 });

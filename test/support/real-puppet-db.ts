@@ -31,7 +31,7 @@ const authorization = '/etc/puppetdb/conf.d/auth.conf';
 const patienceMs = 270_000;
 const postgresVersions = '/usr/lib/postgresql';
 
-const postgresBinaries = (): string | undefined => {
+export const postgresBinaries = (): string | undefined => {
   if (!existsSync(postgresVersions)) return undefined;
   const version = readdirSync(postgresVersions)
     .toSorted((a, b) => Number(a) - Number(b))
@@ -47,7 +47,7 @@ export const missingForPuppetDb = (): string | undefined => {
 };
 
 /** PostgreSQL refuses to run as root. */
-const postgresUser = async (): Promise<{ readonly uid?: number; readonly gid?: number }> => {
+export const postgresUser = async (): Promise<{ readonly uid?: number; readonly gid?: number }> => {
   if (process.getuid?.() !== 0) return {};
   const [uid, gid] = await Promise.all(
     ['-u', '-g'].map(async (which) => Number((await execute('id', [which, 'postgres'])).stdout)),

@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 require_relative 'need'
+require_relative 'placeholder_computations'
 require_relative 'placeholder_tokens'
 require_relative 'placeholder_type'
 require_relative 'text_awaits'
@@ -48,13 +49,17 @@ module PuppetX
         raise Puppet::ParseError, "futurestore::placeholder: #{e.message}"
       end
 
+      attr_reader :computations
+
       def initialize(compiler)
         @compiler = compiler
         @tokens = PlaceholderTokens.new
+        @computations = PlaceholderComputations.new(compiler, @tokens)
         @made = {}
         @calls = {}
         @deferred = Puppet::Pops::Types::TypeFactory.deferred.implementation_class
         check_node
+        PlaceholderComputations.install
       end
 
       # Equal calls get equal strings.
@@ -124,6 +129,7 @@ module PuppetX
         refuse(resource, pieces, "is in the metaparameter #{name} of") if Puppet::Type.metaparam?(name)
         return record(pieces) unless resource.builtin_type?
 
+        refuse(resource, pieces, "is in #{name} of") if computed?(pieces[1])
         refuse(resource, pieces, "is in #{fixed} in #{name} of") if fixed
         use(pieces)
         parts = map_tokens(pieces) do |token|
@@ -138,7 +144,7 @@ module PuppetX
       # @return the value with the block's results, or the same object if it contains no token
       def rewrite(value, fixed = nil, &block)
         case value
-        when String then @tokens.split(value).then { |pieces| pieces.size > 1 ? yield(pieces, fixed) : value }
+        when String then split(value).then { |pieces| pieces.size > 1 ? yield(pieces, fixed) : value }
         when Array then rebuilt(value, value, value.map { |one| rewrite(one, fixed, &block) }, &:itself)
         when Hash
           old = [value.keys, value.values]
@@ -149,6 +155,16 @@ module PuppetX
         when Numeric, Symbol, true, false, nil then value
         else wrapped(value, value.to_s, 'a value that is not a String', block, &:itself)
         end
+      end
+
+      # @return [Array] as PlaceholderTokens#split. If the text has something computed, its source is the first find
+      def split(text)
+        source = @computations.source_of(text)
+        source ? ['', source, *@tokens.split(text)] : @tokens.split(text)
+      end
+
+      def computed?(found)
+        found.is_a?(PlaceholderComputations::Source)
       end
 
       def wrapped(value, inner, fixed, block)
@@ -164,7 +180,7 @@ module PuppetX
       end
 
       def call_of(found)
-        @calls[@tokens.originals(found).first]
+        @calls[(computed?(found) ? found.tokens : @tokens.originals(found)).first]
       end
 
       # All placeholders start alike, so a short piece does not tell which one it is from.
@@ -185,7 +201,15 @@ module PuppetX
 
       def refuse(resource, pieces, problem)
         ref = map_tokens(@tokens.split(resource.ref)) { |found| "<#{name_of(found)}>" }.join
+        refuse_computed(resource, pieces[1], "#{problem} #{ref}") if computed?(pieces[1])
         fail_at(resource, "the #{name_of(pieces[1])} #{problem} #{ref}, so the node cannot replace it: #{call_of(pieces[1]).advice}")
+      end
+
+      def refuse_computed(resource, source, problem)
+        calls = @calls.values_at(*source.tokens.uniq)
+        fail_at(resource, "text that #{source.place} has computed from the #{calls.join(' or the ')} #{problem}, and is wrong for " \
+                          "the real value: pass Deferred('futurestore::await', [#{calls.first.keys.inspect.tr('\"', "'")}]) instead if the " \
+                          "module accepts a Deferred, or #{calls.first.advice}")
       end
 
       def fail_at(place, message)
