@@ -71,7 +71,19 @@ const words = [
   '192.0.2',
 ];
 const ipv6 = ['::1', '2001:DB8::7', '::ffff:192.0.2.7'];
-const tokens = ['a/', 'a=', '192.0.2.7/24', '/c2VjcmV0+dA==', '+a_b-c=', 'a'.repeat(254), 'a'.repeat(8_192)];
+const k3s = `K10${'9f'.repeat(32)}::`;
+const tokens = [
+  `${k3s}server:5d41402a`,
+  `${k3s}node:5d41402a`,
+  `${k3s}abcdef.0123456789abcdef`,
+  'a/',
+  'a=',
+  '192.0.2.7/24',
+  '/c2VjcmV0+dA==',
+  '+a_b-c=',
+  'a'.repeat(254),
+  'a'.repeat(8_192),
+];
 const ordinary = [
   'futurestore future01.example.com future2000 strengths',
   '10.244.100.100 255.255.255.0 243.125 2001:db8::7 2001:db8:1234:5678:9abc:def0:1234:5678',
@@ -87,6 +99,12 @@ const unsafe = [
   '/..',
   ':::',
   '1:2',
+  'user:password',
+  k3s,
+  `${k3s}server:`,
+  `${k3s}0:0`,
+  `${k3s}server:a:b`,
+  `${k3s}server:a/../b`,
   'fe80::1%eth0',
   '::1/64',
   '[::1]',
@@ -94,7 +112,7 @@ const unsafe = [
   null,
   ['a'],
   -1,
-  ...['a', '192.0.2.7', '::1'].flatMap((valid) =>
+  ...['a', `${k3s}server:a`, '192.0.2.7', '::1'].flatMap((valid) =>
     Array.from('\n\r\0 \'"`$;#&|(*%\\<,é', (mark) => valid + mark),
   ),
 ];

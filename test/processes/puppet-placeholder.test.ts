@@ -349,11 +349,16 @@ describe.skipIf(!hasConcat)('placeholders', () => {
 
   // Promise: puppet-secrets
   test('a secret token reaches files and commands, but no log or report, not even if it is refused', async () => {
-    const secrets = { key: '/tangerine+c2Vj==', line: 'clementine\n', quote: "satsuma'; id" };
+    const secrets = {
+      key: '/tangerine+c2Vj==',
+      k3s: `K10${'9f'.repeat(32)}::server:tangerine`,
+      line: 'clementine\n',
+      quote: "satsuma'; id",
+    };
     for (const [name, value] of Object.entries(secrets))
       await node.admin.resolve(`shared/tokens/${name}`, value, { sensitive: true });
     await node.publish({ 'tokens/unmarked': 'kumquat!' });
-    for (const name of ['template', 'wrapped', 'concat', 'line']) node.write(name, 'old\n');
+    for (const name of ['template', 'wrapped', 'concat', 'line', 'k3s']) node.write(name, 'old\n');
     const { code, output } = await node.apply(
       `${prelude}
       function token($name) { ph("tokens/$name", { 'type' => 'token' }) }
@@ -361,6 +366,7 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       file {
         "$d/template": content => inline_template("key = <%= @key %>\\n");
         "$d/wrapped": content => inline_epp('key = <%= $key %>', { key => Sensitive($key) });
+        "$d/k3s": content => inline_epp('token: <%= $token %>', { token => token(k3s) });
         "$d/line": content => token(line);
         "$d/quote": content => token(quote);
         "$d/unmarked": content => token(unmarked);
@@ -379,6 +385,7 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       wrapped: `key = ${secrets.key}`,
       concat: `first\nkey ${secrets.key}\n`,
       command: `${secrets.key}\n`,
+      k3s: `token: ${secrets.k3s}`,
       line: 'old\n',
     };
     expect(node.files('quote', 'unmarked', ...Object.keys(expected))).toEqual(expected);

@@ -16,17 +16,19 @@ module PuppetX
       DESCRIPTIONS = {
         'word' => 'a word (up to 253 of A-Z a-z 0-9 _ . -, not starting with . or -)',
         'host' => 'a host name (up to 253 of A-Z a-z 0-9 _ . -, not starting with . or -)',
-        'token' => 'a token (up to 8192 of A-Z a-z 0-9 _ . - + / =, not starting with . - or =, and without /.)',
+        'token' => 'a token (up to 8192 of A-Z a-z 0-9 _ . - + / =, not starting with . - or =, and without /.; or a join token of k3s)',
         'ipv4' => 'an IPv4 address',
         'ipv6' => 'an IPv6 address'
       }.freeze
       OCTET = /25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d/.freeze
       WORD = /\A\w[\w.-]{0,252}\z/.freeze
+      # Of a join token of k3s or RKE2: the hash of the CA, and a user unless a bootstrap token follows.
+      K3S_PREFIX = /K10\h{1,64}::(?:server:|node:)?/.freeze
       PATTERNS = {
         'word' => WORD,
         'host' => WORD,
-        # With /../ it could leave a directory.
-        'token' => %r{\A(?!.*/\.)[\w+/][\w.+/=-]{0,8191}\z},
+        # With /../ it could leave a directory. Other colons could add fields to a line, as in .pgpass, where a module would escape them.
+        'token' => %r{\A(?!.*/\.)(?:#{K3S_PREFIX})?[\w+/][\w.+/=-]{0,8191}\z},
         'ipv4' => /\A#{OCTET}(\.#{OCTET}){3}\z/,
         'ipv6' => /\A[\h:.]{2,45}\z/
       }.freeze
