@@ -336,7 +336,7 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       ...hiera,
       host: "%{literal('%')}{literal('%')}{HTTP_HOST}",
       redirect: "https://%{lookup('host')}/",
-      rule: "%{lookup('redirect')} %{lookup('list')}",
+      rule: "for %{lookup('list')}",
       list: ["%{literal('%')}{trusted.certname}"],
       copy: '%{saved}',
     };
