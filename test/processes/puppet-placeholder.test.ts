@@ -265,6 +265,7 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       erb('OpenSSL::HMAC.hexdigest("SHA256", scope.lookupvar("p"), "text")'),
       erb('[@p].pack("m0")'),
       erb('scope.call_function("md5", [@p])'),
+      erb('scope.function_legacy([@p])'),
       'inline_template("<%= Digest::MD5.hexdigest(\'$p\') %>")',
     ];
     const start = (type: string): string => `function hashed($value) { md5($value) } $other = ph(y)
