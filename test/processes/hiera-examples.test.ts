@@ -206,9 +206,8 @@ describe.skipIf(missing !== undefined)('a real Puppet server', () => {
       host: "%{literal('%')}{literal('%')}{HTTP_HOST}",
       redirect: "https://%{lookup('host')}/",
     });
-    const resources = await compile(web, yaml, { expression: '[lookup(link), lookup(redirect)]' }).finally(
-      () => admin.delete(key),
-    );
+    const resources = await compile(web, yaml, { expression: '[lookup(link), lookup(redirect)]' });
+    await admin.delete(key);
     expect(JSON.parse(String(parameterOf(resources, 'result', 'message')))).toEqual([
       `<v/${text}>`,
       'https://%{HTTP_HOST}/',
