@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { cacheNotice } from './cache-notice.ts';
 import type { CommandClient, CommandEnvironment, FuturesClient } from './environment.ts';
 import { printableJson } from '../../lib/text/index.ts';
-import { FuturestoreError, parseDuration } from '../../protocol/index.ts';
+import { formatDuration, FuturestoreError, parseDuration } from '../../protocol/index.ts';
 import type { ErrorCode } from '../../protocol/index.ts';
 import { badOption } from './exit-codes.ts';
 import { shellWord, escapeForTerminal } from './output.ts';
@@ -70,12 +70,27 @@ export const clientCommand = (
     .option('--timeout <duration>', timeoutHelp[timeout])
     .option('--json', 'print JSON');
 
+/** The valid spelling of a duration with several units or a fraction: '90m' for '1h30m' or '1.5h'. */
+const withOneUnit = (text: string): string | undefined => {
+  let totalMs = 0;
+  const rest = text.replaceAll(/(\d+(?:\.\d+)?) ?(ms|[smhd]) ?/g, (_, amount: string, unit: string) => {
+    totalMs += Number(amount) * (parseDuration(`1${unit}`) ?? Number.NaN);
+    return '';
+  });
+  const wholeMs = rest === '' ? parseDuration(`${Math.round(totalMs)}ms`) : undefined;
+  return wholeMs === undefined || wholeMs === 0 ? undefined : formatDuration(wholeMs);
+};
+
 /** Parses a duration option into milliseconds. */
 export const durationOption = async (name: string, text: string): Promise<number> => {
   const parsed = parseDuration(text);
   if (parsed !== undefined && parsed > 0) return parsed;
-  const problem = 'not a duration: use a positive whole number with a unit, such as 500ms, 30s, 5m or 24h';
-  throw badOption(name, text, problem);
+  const spelling = withOneUnit(text);
+  const advice =
+    spelling === undefined
+      ? 'use a positive whole number with a unit, such as 500ms, 30s, 5m or 24h'
+      : `write it as a whole number with one unit, ${spelling}`;
+  throw badOption(name, text, `not a duration: ${advice}`);
 };
 
 /** Returns an object to spread: ('ttlMs', '--ttl', '5s') gives `{ ttlMs: 5000 }`. It is empty if the option was not given. */

@@ -2,6 +2,7 @@
 import { Cron } from 'croner';
 import { errorMessage } from '../../lib/values/index.ts';
 import type { Schedule } from '../plans/index.ts';
+import { withoutWrappingRanges } from './calendar-advice.ts';
 
 type Times = Pick<Schedule, 'begins' | 'zone'>;
 
@@ -48,8 +49,7 @@ export const zoneProblem = (zone: string): string | undefined => {
     : undefined;
 };
 
-/** What is wrong with the calendar. `zone` must be valid. */
-export const calendarProblem = (calendar: string, zone: string, nowMs: number): string | undefined => {
+const syntaxProblem = (calendar: string, zone: string, nowMs: number): string | undefined => {
   if (calendar.trim().split(/\s+/).length !== 5 && !calendar.startsWith('@'))
     return 'it must have five fields, as in a crontab: minute, hour, day of the month, month and weekday';
   try {
@@ -59,6 +59,14 @@ export const calendarProblem = (calendar: string, zone: string, nowMs: number): 
   } catch (error) {
     return errorMessage(error).replace(/^Cron\w+: /, '');
   }
+};
+
+/** What is wrong with the calendar. `zone` must be valid. */
+export const calendarProblem = (calendar: string, zone: string, nowMs: number): string | undefined => {
+  const problem = syntaxProblem(calendar, zone, nowMs);
+  const rewritten = withoutWrappingRanges(calendar);
+  if (problem === undefined || rewritten === calendar.trim().replaceAll(/\s+/g, ' ')) return problem;
+  return syntaxProblem(rewritten, zone, nowMs) ?? `a range cannot wrap around: write '${rewritten}'`;
 };
 
 const timePattern =

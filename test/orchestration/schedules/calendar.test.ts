@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import {
   calendarProblem,
+  calendarWarning,
   zoneProblem,
   nextTime,
   timeIn,
@@ -70,8 +71,58 @@ describe('a calendar', () => {
     ],
     ['61 3 * * *', 'Invalid value for minute: 61'],
     ['0 3 30 2 *', 'there is no such day'],
+    ['0 3 * * fri-sun', undefined],
+    ['0 3 * * fri-mon', "a range cannot wrap around: write '0 3 * * fri-sat,sun-mon'"],
+    ['0 3 1 * +SAT-MON,wed', "a range cannot wrap around: write '0 3 1 * +sat,sun-mon,wed'"],
+    ['0 3 * * 5-0', "a range cannot wrap around: write '0 3 * * 5-6,0'"],
+    ['0 3 * * 7-2', "a range cannot wrap around: write '0 3 * * 0-2'"],
+    ['0 22-2 28-3 nov-feb *', "a range cannot wrap around: write '0 22-23,0-2 28-31,1-3 nov-dec,jan-feb *'"],
+    ['0 21-4/2 * * fri-sun', "a range cannot wrap around: write '0 21,23,1,3 * * fri-sun'"],
+    ['61 3 * * fri-mon', 'Invalid value for minute: 61'],
   ])('%s', (calendar, problem) => {
     expect(calendarProblem(calendar, zone, Date.parse('2027-01-01T00:00Z'))).toBe(problem);
+  });
+});
+
+describe('the warning about two day fields', () => {
+  const adviceFor = (calendar: string): string => /'(.*)'$/.exec(calendarWarning(calendar) ?? '')?.[1] ?? '';
+
+  test.each([
+    ['0 3 8-14 * */7', 'whereas cron requires both', '0 3 * * sun#2'],
+    ['0 3 8-14 * tue', 'as in cron', '0 3 * * tue#2'],
+    ['30 4 1,2,3,4,5,6,7 1,7 1', 'as in cron', '30 4 * 1,7 mon#1'],
+    ['0 3 22-28 * wed', 'as in cron', '0 3 * * wed#4'],
+    ['0 4 */2 * mon', 'whereas cron requires both', '0 4 */2 * +mon'],
+    ['0 4 */1 * mon', 'whereas cron requires both', '0 4 */1 * +mon'],
+    ['0 3 1-7,15-21 * sat', 'as in cron', '0 3 1-7,15-21 * +sat'],
+    ['0 3 25-31 * fri', 'as in cron', '0 3 25-31 * +fri'],
+    ['0 3 1-7 * sat,sun', 'as in cron', '0 3 1-7 * +sat,sun'],
+    ['0 3 1 * mon-fri', 'as in cron', '0 3 1 * +mon-fri'],
+  ])('%s', (calendar, inCron, advice) => {
+    expect(calendarWarning(calendar)).toContain(inCron);
+    expect(adviceFor(calendar)).toBe(advice);
+    expect(calendarWarning(advice)).toBeUndefined();
+  });
+
+  test("keeps the calendar's meaning, and its advice gives the second Sunday", () => {
+    const days = (calendar: string): string[] =>
+      timesAfter(calendar, '2027-01-01T00:00Z', 3).map((time) => time.slice(0, 14));
+    expect(days('0 3 8-14 * */7')).toEqual(['Sun 2027-01-03', 'Fri 2027-01-08', 'Sat 2027-01-09']);
+    expect(days(adviceFor('0 3 8-14 * */7'))).toEqual(['Sun 2027-01-10', 'Sun 2027-02-14', 'Sun 2027-03-14']);
+  });
+
+  test.each([
+    '@weekly',
+    '0 3 * * mon-fri',
+    '0 3 8-14 * *',
+    '0 3 ? * */2',
+    '0 3 */2 * ?',
+    '30 4 1,15 * 5',
+    '0 3 L * mon',
+    '0 3 1-31 * 0-6',
+    '0 3 1-7 * mon#3',
+  ])('is not given for %s', (calendar) => {
+    expect(calendarWarning(calendar)).toBeUndefined();
   });
 });
 

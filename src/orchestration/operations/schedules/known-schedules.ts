@@ -5,10 +5,12 @@
  * which time (`sinceMs`) the next start is due. A `KnownSchedule` is both, parsed.
  */
 import { deleteOperation } from '../../../client/index.ts';
+import { noBytes } from '../../../lib/values/index.ts';
 import { resolveTo } from '../../../protocol/index.ts';
 import type { Future, Operation } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import {
+  readScheduleState,
   recordContentType,
   scheduleKey,
   schedulesPattern,
@@ -19,7 +21,7 @@ import {
 import type { Schedule } from '../../plans/index.ts';
 import { knownSchedule } from '../../schedules/index.ts';
 import type { KnownSchedule } from '../../schedules/index.ts';
-import { clusterTime } from '../context.ts';
+import { clusterTime, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { listAll } from '../reads.ts';
@@ -115,10 +117,11 @@ const definitionWrites = (key: string, value: Uint8Array, existing: Future | und
 };
 
 export const storeSchedule = async (
-  { client, timeoutMs }: OperationContext,
+  context: OperationContext,
   { name, schedule, replaces }: NewSchedule,
   nowMs: number,
 ): Promise<void> => {
+  const { client, timeoutMs } = context;
   const key = scheduleKey(name);
   const stateKey = stateKeyOfSchedule(key);
   const [oldDefinition, oldState] = await Promise.all([
@@ -140,6 +143,13 @@ export const storeSchedule = async (
     ],
     { timeoutMs },
   );
+  // Read by itself, because the old definition may be unreadable.
+  const previous = oldDefinition && readScheduleState(oldState?.value ?? noBytes);
+  if (previous?.ok === true && previous.value.isPaused)
+    warn(
+      context,
+      `the schedule ${name} was paused, and replacing it has ended the pause: to pause it again, use futurestore schedule pause ${name}`,
+    );
 };
 
 export const removeSchedule = async (
