@@ -53,7 +53,13 @@ const bundledFiles = () =>
 const buildProduct = () => {
   const modules = readdirSync(join(root, 'src')).map((name) => join('build', name));
   const outputs = () => [...[...modules, sbomParts].flatMap(filesIn), ...bundledFiles()];
-  return unlessUpToDate({ stamp: 'build/product.stamp', inputs: commonInputs(), outputs }, async () => {
+  const step = {
+    stamp: 'build/product.stamp',
+    inputs: commonInputs(),
+    outputs,
+    notice: 'Building futurestore…',
+  };
+  return unlessUpToDate(step, async () => {
     modules.forEach(remove);
     compile('src', 'build');
     // Loaded here, so that a build with nothing to do doesn't load the bundler.

@@ -9,14 +9,17 @@ export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 /** @typedef {readonly [path: string, content: string]} OutputFile */
 
 /**
- * The file itself, or all files in the directory, sorted. Empty if the path doesn't exist.
+ * The file itself, or all files in the directory, sorted. Empty if the path doesn't exist. Symbolic links in the directory are omitted:
+ * scripts/bin links to the built command, which must not become an input of its own build.
  * @param {string} path
  * @returns {string[]}
  */
 export const filesIn = (path) => {
   const stats = statSync(resolve(root, path), { throwIfNoEntry: false });
   if (stats?.isDirectory() !== true) return stats === undefined ? [] : [path];
-  return readdirSync(resolve(root, path))
+  return readdirSync(resolve(root, path), { withFileTypes: true })
+    .filter((entry) => !entry.isSymbolicLink())
+    .map(({ name }) => name)
     .sort()
     .flatMap((name) => filesIn(join(path, name)));
 };
@@ -52,13 +55,15 @@ const checksumOf = (files) => {
  * @param {string} step.stamp The file that keeps the checksums.
  * @param {readonly string[]} step.inputs
  * @param {() => readonly string[]} step.outputs
+ * @param {string} [step.notice] Printed before `make` runs, on standard error because the command that follows owns the output.
  * @param {() => void | Promise<void>} make
  */
-export const unlessUpToDate = async ({ stamp, inputs, outputs }, make) => {
+export const unlessUpToDate = async ({ stamp, inputs, outputs, notice }, make) => {
   // Taken first, so that an edit during the build causes another build.
   const ofInputs = checksumOf(inputs);
   const checksums = () => `${ofInputs} ${checksumOf(outputs())}\n`;
   if (filesIn(stamp).length > 0 && read(stamp) === checksums()) return;
+  if (notice !== undefined) console.error(notice);
   remove(stamp);
   await make();
   write(stamp, checksums());

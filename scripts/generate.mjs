@@ -28,6 +28,7 @@ const sources = readdirSync(protoDirectory)
   .map((name) => join(protoDirectory, name));
 
 if (!isUpToDate()) {
+  console.error('Generating code from proto/…');
   mkdirSync(generated, { recursive: true });
   generateMessages();
   generateJsonFields();

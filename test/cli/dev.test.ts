@@ -165,8 +165,10 @@ describe('dev', () => {
     expect(output).toMatch(
       /^server-2 +leader +wss:\/\/127\.0\.0\.1:7422 +http:\/\/127\.0\.0\.1:7442 +1002 +\.futurestore\/server-2\/server\.log$/m,
     );
-    expect(output).toContain('npx futurestore await nodes/web1/out/url\n');
-    expect(output).toContain('npx futurestore resolve nodes/web1/out/url http://web1:8080\n');
+    expect(output).toMatch(
+      /^ {2}export PATH=.*scripts\/bin.*\n {2}futurestore await nodes\/web1\/out\/url\n/m,
+    );
+    expect(output).toContain('  futurestore resolve nodes/web1/out/url http://web1:8080\n');
     expect(machine.launched.map(({ signals }) => signals)).toEqual([['SIGTERM'], ['SIGTERM'], ['SIGTERM']]);
     expect(errors).toBe('');
   });

@@ -32,7 +32,7 @@ test('dev makes a cluster, runs its servers, says what to try, and stops them al
     expect(servers.filter((line) => line.includes('leader'))).toHaveLength(1);
     expect(output).toMatch(/^ {2}http:\/\/127\.0\.0\.1:\d+\/#link=\S{43}$/m);
     for (const offset of [0, 1, 2]) expect(output).toContain(`wss://127.0.0.1:${port + offset}`);
-    const pasted = /npx futurestore (resolve .*)/.exec(output)?.[1]?.split(' ') ?? [];
+    const pasted = /^ {2}futurestore (resolve .*)/m.exec(output)?.[1]?.split(' ') ?? [];
     expect(await run(pasted)).toMatchObject({ code: 0 });
     const pids = servers.map((line) => Number(line.split(/ +/)[4]));
     expect(pids.every(isAlive)).toBe(true);
@@ -100,12 +100,8 @@ describe('dev --nodes 3', () => {
   /** Runs a printed command in a shell, approves the plan's question, and returns what the command printed. */
   const paste = async (plan: string): Promise<string> => {
     const line = output.split('\n').find((printed) => printed.includes(`/${plan}.yaml`)) ?? '';
-    const shell = spawn('sh', [
-      '-c',
-      line.replace('npx futurestore', '"$0" "$1"'),
-      process.execPath,
-      command,
-    ]);
+    const setup = /^ {2}export PATH=.*/m.exec(output)?.[0] ?? '';
+    const shell = spawn('sh', ['-c', `${setup}\n${line}`]);
     let printed = '';
     for (const stream of [shell.stdout, shell.stderr])
       stream.on('data', (data: Buffer) => (printed += data.toString()));

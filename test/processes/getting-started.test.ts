@@ -128,7 +128,7 @@ test('the commands and the program of the README work', async () => {
 });
 
 test.skipIf(puppetVersion === undefined)('the commands of the Puppet page work', async () => {
-  expect(cluster.printed).toContain('npx futurestore plan run .futurestore/demo/demo-puppet.yaml\n');
+  expect(cluster.printed).toContain('  futurestore plan run .futurestore/demo/demo-puppet.yaml\n');
   await follow(puppet);
 });
 

@@ -1,8 +1,8 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { rolldown, type OutputOptions, type Plugin } from 'rolldown';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { externalLevelDb, lazyBuiltins, moduleUrls } from '../../scripts/bundle-plugins.mjs';
 import { filesIn, unlessUpToDate } from '../../scripts/files.mjs';
 
@@ -89,4 +89,28 @@ test('a build step runs again only if an input or output has changed, or its las
     }),
   ).rejects.toThrow('does not compile');
   expect(await runs()).toBe(true);
+});
+
+test('a link to the built program, like the one in scripts/bin, causes no second build or notice', async ({
+  onTestFinished,
+}) => {
+  const printed = vi.spyOn(console, 'error').mockReturnValue();
+  onTestFinished(() => printed.mockRestore());
+  write('in/a.ts', 'one');
+  symlinkSync('../out/a.js', join(directory, 'in/program'));
+  let builds = 0;
+  const build = (): Promise<void> =>
+    unlessUpToDate(
+      {
+        stamp: join(directory, 'stamp'),
+        inputs: filesIn(join(directory, 'in')),
+        outputs: () => filesIn(join(directory, 'out')),
+        notice: 'Building…',
+      },
+      () => void write('out/a.js', `build ${(builds += 1)}`),
+    );
+  await build();
+  await build();
+  expect(builds).toBe(1);
+  expect(printed.mock.calls).toEqual([['Building…']]);
 });

@@ -2,12 +2,12 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { encodingProblem } from '../../lib/text/index.ts';
 import { boltProjectAt, boltProjectNear } from '../../orchestration/work/index.ts';
 import { warningPrinter } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
+import { isOnPath, packageFile } from '../command/installation.ts';
 import { escapeForTerminal } from '../command/output.ts';
 import { changeInventory, hasTargets, usesPlugin } from './settings.ts';
 import type { ChangedInventory } from './settings.ts';
@@ -23,19 +23,9 @@ export interface SetupOptions {
   readonly noop?: true;
 }
 
-const packageFile = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
-
-/**
- * A program's bare name if it is on PATH, and otherwise its path. The name is better because an inventory is often shared between
- * machines. Directories in node_modules are ignored, because npx adds them to PATH only for its own command.
- */
-const programName = (name: string, file: string, { variables }: CommandEnvironment): string => {
-  const isOnPath = (variables['PATH'] ?? '')
-    .split(':')
-    .filter((directory) => directory.startsWith('/') && !directory.includes('node_modules'))
-    .some((directory) => fs.existsSync(join(directory, name)));
-  return isOnPath ? name : packageFile(`dist/cli/${file}`);
-};
+/** A program's bare name if it is on PATH, and otherwise its path. The name is better because an inventory is often shared between machines. */
+const programName = (name: string, file: string, environment: CommandEnvironment): string =>
+  isOnPath(name, environment) ? name : packageFile(`dist/cli/${file}`);
 
 const findProject = (
   { project }: SetupOptions,

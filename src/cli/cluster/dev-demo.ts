@@ -5,6 +5,7 @@ import type { AccessState } from '../../protocol/index.ts';
 import type { PolicyDocument } from '../../protocol/scopes/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { oneLine } from '../command/exit-codes.ts';
+import { pastedCommands } from '../command/installation.ts';
 import { shellWord } from '../command/output.ts';
 import type { DaemonProcess, Machine } from './dev-machine.ts';
 import type { Demo, DemoNode } from './dev-nodes.ts';
@@ -78,19 +79,22 @@ export const whenNodesReady = async (
 
 /** `profile` is the option that commands need to find the cluster. */
 export const describeDemo = (
-  { stdout, workingDirectory }: CommandEnvironment,
+  environment: CommandEnvironment,
   { nodes, plan, puppetPlan }: Demo,
   profile: string,
 ): void => {
+  const { stdout, workingDirectory } = environment;
+  const { setup, line } = pastedCommands(environment);
   const run = (file: string): string => {
     const relativePath = relative(workingDirectory, file);
-    return `  npx futurestore plan run ${shellWord(relativePath.startsWith('..') ? file : relativePath)}${profile}\n`;
+    return line(`plan run ${shellWord(relativePath.startsWith('..') ? file : relativePath)}${profile}`);
   };
   stdout.write(
     `\nDemo nodes: ${nodes.map(({ name }) => name).join(', ')}. They run commands on this machine, as your user.\n` +
       'In another terminal, move the database, and the web nodes follow. A script stands in for their Puppet agent:\n' +
-      `  npx futurestore resolve ${demoAddressKey} db2:5432 --supersede${profile}\n` +
-      `  npx futurestore reruns${profile}\n` +
+      setup +
+      line(`resolve ${demoAddressKey} db2:5432 --supersede${profile}`) +
+      line(`reruns${profile}`) +
       `Or run a plan on them:\n${run(plan)}` +
       (puppetPlan === undefined
         ? 'If you install Puppet and restart, you can also run this plan with Puppet classes.\n'

@@ -15,6 +15,7 @@ import { thisMachine } from './dev-machine.ts';
 import type { Machine, DaemonProcess, OpenedDashboard } from './dev-machine.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { oneLine } from '../command/exit-codes.ts';
+import { pastedCommands } from '../command/installation.ts';
 import { leaderOf, shellWord, Table } from '../command/output.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
 import { isRemovalLine } from '../daemons/logger.ts';
@@ -214,11 +215,13 @@ const printSummary = (
   const profile = profileOption(workingDirectory, directory);
   stdout.write(links);
   if (demo !== undefined) return describeDemo(environment, demo, profile);
+  const { setup, line } = pastedCommands(environment);
   stdout.write(
-    `\nIn another terminal, wait for a value, publish it, and check the cluster:\n` +
-      `  npx futurestore await nodes/web1/out/url${profile}\n` +
-      `  npx futurestore resolve nodes/web1/out/url http://web1:8080${profile}\n` +
-      `  npx futurestore status${profile}\n\nCtrl-C stops all servers.\n`,
+    `\nIn another terminal, wait for a value, publish it, and check the cluster:\n${setup}` +
+      line(`await nodes/web1/out/url${profile}`) +
+      line(`resolve nodes/web1/out/url http://web1:8080${profile}`) +
+      line(`status${profile}`) +
+      '\nCtrl-C stops all servers.\n',
   );
 };
 
