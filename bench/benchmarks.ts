@@ -75,6 +75,11 @@ export const benchmarks: readonly Benchmark[] = [
     run: () => import('./placeholders/main.ts'),
   },
   {
+    name: 'plan-check',
+    about: 'the CPU time of plan check for large plans, in this build and others ([BUILD…])',
+    run: () => import('./plans/check.ts'),
+  },
+  {
     name: 'plans',
     about:
       'plans on thousands of simulated nodes, and what finished runs cost (--other-writes, --finished-runs, --runs, --for-each)',

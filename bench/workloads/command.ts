@@ -44,8 +44,8 @@ const onceMs = ([program, args, variables]: Call): number => {
 export const callsMs = <Name extends string>(
   { quick }: Pick<Conditions, 'quick'>,
   calls: Record<Name, Call>,
+  turns = quick ? 10 : 30,
 ): Record<Name, number> => {
-  const turns = quick ? 10 : 30;
   const means: Record<string, number> = {};
   // The first call fills the caches.
   for (const call of Object.values<Call>(calls)) onceMs(call);

@@ -6,7 +6,7 @@
  */
 import { checkReport, checkTimeMsMax } from '../../orchestration/operations/index.ts';
 import type { PlanFindings } from '../../orchestration/operations/index.ts';
-import { abbreviatedList, uncheckedText } from '../../orchestration/plans/index.ts';
+import { abbreviatedList, uncheckedText, untriedText } from '../../orchestration/plans/index.ts';
 import type { AwaitedKey } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
@@ -65,7 +65,7 @@ const writeVerdict = (output: OutputStream, findings: PlanFindings): void => {
 const failureEffectLines = ({ ifFails, untried }: PlanFindings['soundness']): readonly string[] => {
   const width = Math.max(...ifFails.map(({ step }) => step.length), 0);
   const lines = ifFails.map(({ step, effect }) => `${step.padEnd(width)}  ${effect}`);
-  if (untried > 0) lines.push(`${untried} more steps were not simulated`);
+  if (untried.length > 0) lines.push(`unknown: ${untriedText(untried)}`);
   return lines;
 };
 

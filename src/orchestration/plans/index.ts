@@ -163,7 +163,7 @@ export { planNet } from './drawing/plan-net.ts';
 export type { PlanNet } from './drawing/net-builder.ts';
 export { readCatalog } from './check/catalog-values.ts';
 export type { CatalogValues, ReadCatalog } from './check/catalog-values.ts';
-export { failureEffects, soundnessOfPlan, uncheckedText } from './check/soundness.ts';
+export { failureEffects, soundnessOfPlan, uncheckedText, untriedText } from './check/soundness.ts';
 export type { PlanSoundness } from './check/soundness.ts';
 export { stepsBlockableByKeptTurns } from './check/turns.ts';
 export type { KnownValues } from './check/values.ts';

@@ -28,7 +28,7 @@ interface PreviewedStep {
   readonly work: string;
   /** When it runs, and its limits. */
   readonly terms: readonly string[];
-  /** What its failure leads to. Absent if that could not be worked out in time, or if the step never runs. */
+  /** What its failure leads to. Absent if the step never runs. */
   readonly ifFails?: string;
 }
 
@@ -63,8 +63,9 @@ const effectsOf = (run: PlanRun, now: () => number): ReadonlyMap<string, string>
   const cachedEffects = effectsCache.get(run);
   if (cachedEffects !== undefined) return cachedEffects;
   const untilMs = now() + effectsMsMax;
-  const { ifFails } = failureEffects(run, () => now() > untilMs);
+  const { ifFails, untried } = failureEffects(run, () => now() > untilMs);
   const effects = new Map(ifFails.map(({ step, effect }) => [step, effect]));
+  for (const step of untried) effects.set(step, 'unknown, because the plan is too large to simulate in time');
   effectsCache.set(run, effects);
   return effects;
 };

@@ -11,12 +11,12 @@ import { settledTargets } from '../engine/recompare.ts';
 import { limitsOf, withLimits } from '../engine/rules.ts';
 import { sharedNameOf } from '../listed-steps.ts';
 import { isLoop } from '../loops.ts';
-import type { PlanRun, Step } from '../plan.ts';
+import type { Plan, PlanRun, Step } from '../plan.ts';
 import { failureText, type Trial } from './failure-text.ts';
-import { trimmedPlan } from './fold.ts';
+import { failureLimitsOf, trimmedPlan } from './fold.ts';
 import { reportedNamesOf } from './loop-steps.ts';
-import { Simulation, type Job } from './simulation.ts';
-import { trialRun, type Timing, type TrialRun } from './trial-runs.ts';
+import { Simulation, type Job, type Snapshot } from './simulation.ts';
+import { afterSuccessOf, trialRun, type Timing, type TrialRun } from './trial-runs.ts';
 import type { KnownValues } from './values.ts';
 
 /** Only this many steps, from the start of the plan, are tried. */
@@ -30,8 +30,8 @@ interface FailureEffect {
 
 interface FailureTrials {
   readonly ifFails: readonly FailureEffect[];
-  /** The number of steps whose failure was not simulated, because of the limits on time and steps. */
-  readonly untried: number;
+  /** The steps whose failure was not simulated, because of the limits on time and steps. */
+  readonly untried: readonly string[];
   /** The steps that started in at least one run. */
   readonly executedSteps: ReadonlySet<string>;
 }
@@ -50,6 +50,27 @@ interface Baseline {
 const withoutConcurrency = (step: Step): Step =>
   withLimits(step, (limit, kind) => (kind === 'work' ? undefined : limit));
 
+/**
+ * Concurrency costs a trial many rounds, so only the steps in which it can get the plan stuck keep it. Elsewhere, it only decides how many
+ * nodes a failure stops, and the trials cover that from none, because a node that is slow to start can be overtaken, to all.
+ */
+const withNeededConcurrency = (plan: Plan, catalogs: KnownValues): Plan => {
+  const waitingNodes = new Set(
+    [...catalogs.values()].flatMap((byNode) =>
+      [...byNode].filter(([, { waits }]) => waits.length > 0).map(([node]) => node),
+    ),
+  );
+  const steps = plan.steps.map((step) => {
+    const { turn, ...withoutTurn } = step;
+    const canBeHeldUp =
+      isLoop(step) || turn !== undefined
+        ? waitingNodes.size > 0
+        : step.targets.some((node) => waitingNodes.has(node));
+    return canBeHeldUp ? step : withoutConcurrency(withoutTurn);
+  });
+  return { ...plan, steps };
+};
+
 /** The first pace is the plan as it is. Timing matters only if a limit can keep a target from starting, or catalogs wait for each other. */
 const pacesOf = (run: PlanRun, catalogs: KnownValues): readonly [Pace, ...Pace[]] => {
   const { plan } = run;
@@ -64,36 +85,66 @@ const pacesOf = (run: PlanRun, catalogs: KnownValues): readonly [Pace, ...Pace[]
   return [early, late, { simulation: new Simulation({ ...plan, steps }, catalogs, run), timing: 'late' }];
 };
 
+/** Takes `count` jobs from these kinds, spread so that the later steps tolerate their nodes for as long as possible. */
+const mostTolerated = (
+  kinds: readonly (readonly Job[])[],
+  count: number,
+  laterSteps: readonly Step[],
+): readonly Job[] => {
+  const budgets = laterSteps.map((step) => ({ step, left: limitsOf(step).failuresMaxToSucceed }));
+  const piles = kinds.map((jobs) => ({
+    jobs: [...jobs],
+    budgets: budgets.filter(({ step }) => step.targets.includes(jobs[0]?.node ?? '')),
+  }));
+  const reachOf = (pile: (typeof piles)[number]): number => {
+    const exhausted = pile.budgets.find(({ left }) => left < 1);
+    return exhausted === undefined ? budgets.length : budgets.indexOf(exhausted);
+  };
+  return Array.from({ length: count }).flatMap(() => {
+    const [best] = piles
+      .filter(({ jobs }) => jobs.length > 0)
+      .sort((one, other) => reachOf(other) - reachOf(one));
+    for (const budget of best?.budgets ?? []) budget.left -= 1;
+    return best?.jobs.shift() ?? [];
+  });
+};
+
 /**
  * The sets of jobs to fail: all, and just enough to fail the step. The latter are taken from inside and from outside the targets of each
- * other step, and from each kind of catalog.
+ * later step, from each kind of catalog, and from several kinds.
  */
 const failingSetsOf = (
   step: Step,
   jobs: readonly Job[],
-  steps: readonly Step[],
+  laterSteps: readonly Step[],
 ): readonly (readonly Job[])[] => {
   const { failuresMaxToSucceed: tolerated } = limitsOf(step);
-  const count = tolerated < jobs.length ? tolerated + 1 : 1;
+  const fewest = tolerated < jobs.length ? tolerated + 1 : 1;
+  // A condition can hold only between these extremes, when some later steps tolerate the failures and others do not.
+  const laterLimits = laterSteps.some(({ when }) => when.length > 0) ? failureLimitsOf(laterSteps) : [];
+  const counts = [fewest, ...laterLimits.map((limit) => limit + 1).filter((count) => count > fewest)];
+  const laterTargets = [...new Map(laterSteps.map(({ targets }) => [targets.join(), targets])).values()].map(
+    (targets) => new Set(targets),
+  );
   const preferences: ((job: Job) => boolean)[] = [() => true];
-  for (const { targets } of steps) {
-    const nodes = new Set(targets);
+  for (const nodes of laterTargets)
     preferences.push(
       ({ node }) => nodes.has(node),
       ({ node }) => !nodes.has(node),
     );
-  }
   // A node alone in its combination of steps, or one that publishes values, can have an effect of its own.
   const kindOf = ({ node, values }: Job): string =>
     JSON.stringify([
-      steps.map(({ targets }) => targets.includes(node)),
+      laterTargets.map((nodes) => nodes.has(node)),
       values.publishes.map(({ supplies }) => supplies.map(({ name }) => name)),
     ]);
-  const kinds = new Map(jobs.map((job) => [job, kindOf(job)]));
-  for (const kind of new Set(kinds.values())) preferences.push((job) => kinds.get(job) === kind);
-  const sets = preferences.map((isPreferred) =>
-    [...jobs.filter(isPreferred), ...jobs.filter((job) => !isPreferred(job))].slice(0, count),
-  );
+  const kinds = [...groupBy(jobs, kindOf).values()];
+  for (const kind of kinds.map((ofKind) => new Set(ofKind))) preferences.push((job) => kind.has(job));
+  const sets = preferences.flatMap((isPreferred) => {
+    const inOrder = [...jobs.filter(isPreferred), ...jobs.filter((job) => !isPreferred(job))];
+    return counts.map((count) => inOrder.slice(0, count));
+  });
+  if (kinds.length > 1 && fewest > 1) sets.push([...mostTolerated(kinds, fewest, laterSteps)]);
   return [...new Map([...sets, jobs].map((set) => [keyOf(set), set])).values()];
 };
 
@@ -128,14 +179,42 @@ class Trials {
   }
 
   #run(failingJobs: readonly Job[], pace: Pace, isTimeOver: () => boolean): TrialRun | undefined {
-    const key = `${this.#paces.indexOf(pace)}:${keyOf(failingJobs)}`;
+    const { simulation, timing } = pace;
+    // Without failing jobs, the timing makes no difference.
+    const samePace = this.#paces.findIndex((one) =>
+      failingJobs.length === 0 ? one.simulation === simulation : one === pace,
+    );
+    const key = `${samePace}:${keyOf(failingJobs)}`;
     const known = this.#runs.get(key);
     if (known !== undefined) return known;
-    const run = trialRun(pace.simulation, failingJobs, pace.timing, isTimeOver);
+    const from = this.#stateBefore(failingJobs, pace, isTimeOver);
+    const run = from && trialRun(simulation, { from, failingJobs, timing }, isTimeOver);
     if (run === undefined) return undefined;
     this.#runs.set(key, run);
     if (pace.simulation === this.simulation) this.baselines.push({ failingJobs, run });
     return run;
+  }
+
+  /** Where a trial starts. The steps above the first failing job succeed as usual, unless they wait for a value from further down. */
+  #stateBefore(failingJobs: readonly Job[], pace: Pace, isTimeOver: () => boolean): Snapshot | undefined {
+    const { simulation } = pace;
+    // Without waits, nothing keeps a job from succeeding. The engine ignores the jobs of the steps that it leaves out.
+    if (failingJobs.length === 0)
+      return afterSuccessOf(simulation, simulation.values.supplies.length === 0 ? simulation.jobs : []);
+    const usual = this.#run([], pace, isTimeOver);
+    if (usual === undefined) return undefined;
+    if (usual.outcome !== 'ok') return simulation.initial;
+    const stateAbove = ({ step }: Job): Snapshot => {
+      const above = simulation.jobs
+        .slice(0, simulation.jobsOf(step.name)[0]?.offset)
+        .filter(({ offset }) => usual.started.has(offset));
+      const snapshot = afterSuccessOf(simulation, above);
+      const waiting = above.find(({ values }) =>
+        values.needs.some((need) => !simulation.isMet(snapshot, need)),
+      );
+      return waiting === undefined ? snapshot : stateAbove(waiting);
+    };
+    return stateAbove(failingJobs.reduce((first, job) => (job.offset < first.offset ? job : first)));
   }
 
   /** The steps of the same iteration, or those outside all loops. */
@@ -275,12 +354,8 @@ export const tryFailures = (
   catalogs: KnownValues,
   isTimeOver: () => boolean,
 ): FailureTrials => {
-  // Unless catalogs wait for each other, a loop's concurrency changes no outcome that is reported. Without it, a trial needs few rounds.
-  const steps = run.plan.steps.map((step) =>
-    isLoop(step) && catalogs.size === 0 ? withoutConcurrency(step) : step,
-  );
   const { plan, catalogValues, representatives } = trimmedPlan(
-    { ...run.plan, steps },
+    withNeededConcurrency(run.plan, catalogs),
     catalogs,
     settledTargets(run),
   );
@@ -290,14 +365,16 @@ export const tryFailures = (
   );
   const copiesByName = groupBy(tried, ({ name }) => sharedNameOf(name));
   if (trials.baselines.length === 0)
-    return { ifFails: [], untried: copiesByName.size, executedSteps: new Set() };
+    return { ifFails: [], untried: [...copiesByName.keys()], executedSteps: new Set() };
 
+  const untried: string[] = [];
   /** Undefined if the time is over first. */
   const trialsOfCopies = (copies: readonly Step[], isOver: () => boolean): readonly Trial[] | undefined => {
     const all: Trial[] = [];
     for (const copy of copies) {
       const baselines = trials.baselinesOf(copy);
-      if (baselines.length === 0) continue;
+      // The failure that would start this step may be among those that were not tried.
+      if (baselines.length === 0 && untried.length === 0) continue;
       const results = isOver() ? undefined : trials.trialsOf(copy, baselines, isOver);
       if (results === undefined) return undefined;
       all.push(...results);
@@ -305,10 +382,9 @@ export const tryFailures = (
     return all;
   };
   const ifFails: FailureEffect[] = [];
-  let untried = 0;
   for (const [index, [name, copies]] of [...copiesByName].entries()) {
     const results = trialsOfCopies(copies, () => index >= triedStepsMax || isTimeOver());
-    if (results === undefined) untried += 1;
+    if (results === undefined) untried.push(name);
     if (results === undefined || results.length === 0) continue;
     const peers = new Set(
       copies.flatMap((copy) => trials.peersOf(copy)).map((peer) => sharedNameOf(peer.name)),

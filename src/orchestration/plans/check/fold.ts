@@ -53,6 +53,36 @@ const targetsToExceedLimits = (steps: readonly Step[]): number => {
   return 2 * (tolerated + 1) + Math.max(atOnce, 1);
 };
 
+/**
+ * Lowers the failure limits, and keeps how they compare. A group above all limits exceeds them at any size, so it is enough to keep their
+ * order, with room between them for all smaller groups. A limit that tolerates the failures of two steps with the next lower one still does,
+ * and two or three steps that tolerate a higher limit's failures between them still do. For example, 12 and 50 become 3 and 8.
+ */
+const withLowFailureLimits = (steps: readonly Step[], groups: Groups): readonly Step[] => {
+  const limits = failureLimitsOf(steps);
+  const highest = limits.at(-1) ?? 0;
+  const nodesInSmallGroups = groups.filter(({ length }) => length <= highest + 1).flat().length;
+  const lowered = new Map<number, number>();
+  let [previous, low] = [0, 0];
+  for (const limit of limits) {
+    const room = limit >= 2 * (previous + 1) ? Math.max(low + 2, 3) : 2;
+    low += Math.min(limit - previous, room + nodesInSmallGroups);
+    lowered.set(limit, low);
+    previous = limit;
+  }
+  return steps.map((step) =>
+    withLimits(step, (limit, kind) =>
+      kind === 'failures' && limit < step.targets.length ? (lowered.get(limit) ?? limit) : limit,
+    ),
+  );
+};
+
+/** The distinct numbers of failures that the steps tolerate, in ascending order. */
+export const failureLimitsOf = (steps: readonly Step[]): readonly number[] =>
+  [...new Set(steps.map((step) => limitsOf(step).failuresMaxToSucceed))]
+    .filter(Number.isFinite)
+    .sort((one, other) => one - other);
+
 /** The cost of a simulated run grows with the square of its targets. */
 const keptPerGroupMax = 256;
 
@@ -96,17 +126,19 @@ const loopsWithRelevantOrder = (plan: Plan, catalogs: KnownValues, groups: Group
 };
 
 /**
- * Like `foldedPlan`, but keeps enough targets of each group to exceed every limit as it is, so that a number of failures has the same
- * effect as in the whole plan. Only limits of more than about a hundred are first reduced, in proportion to the groups. `doneTargets` has,
+ * Like `foldedPlan`, but keeps enough targets of each group to exceed every limit, so that a step's failure has the same
+ * effect as in the whole plan. Only limits that must stay above about a hundred are reduced in proportion to the groups.
+ * `doneTargets` has,
  * by step, the targets that a resumed run does not repeat. `representatives` has one node of each group.
  */
 export const trimmedPlan = (
-  plan: Plan,
+  original: Plan,
   catalogs: KnownValues,
   doneTargets: ReadonlyMap<string, ReadonlySet<string>>,
 ): Pick<FoldedPlan, 'plan' | 'catalogValues'> & { readonly representatives: ReadonlySet<string> } => {
+  const allGroups = interchangeableGroups(original, catalogs, doneTargets);
+  const plan = { ...original, steps: withLowFailureLimits(original.steps, allGroups) };
   const share = Math.min(1, keptPerGroupMax / targetsToExceedLimits(plan.steps));
-  const allGroups = interchangeableGroups(plan, catalogs, doneTargets);
   const keepsLast = loopsWithRelevantOrder(plan, catalogs, allGroups).length > 0;
   const groups = allGroups.map((nodes) => [
     ...keptOf([nodes], Math.max(Math.ceil(nodes.length * share), 3), keepsLast),

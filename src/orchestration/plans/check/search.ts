@@ -2,13 +2,13 @@
  * Searches all simulated runs of a plan, shortest first, for a state that is stuck and for the steps that can run. Where the
  * order of events does not matter, only one order is tried.
  *
- * A job is one step on one target, and a snapshot is a state of the simulated run. A move is an event with the snapshot that it leads to.
+ * A job is one step on one target, and a snapshot is a state of the simulated run. A move is an event that is possible in it.
  * `progress` lists the moves that advance the run, and `failures` those in which a job fails spontaneously.
  *
  * An event of kind `orders` issues all orders that are due. Every other event belongs to one job, such as `ends`, when the job finishes.
  */
 import { reportedNamesOf } from './loop-steps.ts';
-import type { Event, Snapshot, Move, Moves, Simulation } from './simulation.ts';
+import type { Event, Snapshot, Moves, Simulation } from './simulation.ts';
 
 export interface SearchOptions {
   /** An approximate limit for what the search keeps in memory. */
@@ -57,8 +57,9 @@ export const search = (
       if (moves.isOver) continue;
       if (moves.progress.length === 0)
         return { isDone: true, stuck: { events: pathTo(from), snapshot: from.snapshot }, executed };
-      for (const { event, next } of movesToTry(simulation, moves)) {
+      for (const event of movesToTry(simulation, moves)) {
         if (event.kind === 'ends') for (const name of reportedNamesOf(event.job.step)) executed.add(name);
+        const next = simulation.after(from.snapshot, [event]);
         const key = simulation.keyOf(next);
         if (visited.has(key)) continue;
         visited.add(key);
@@ -74,18 +75,17 @@ export const search = (
  * Partial-order reduction. A job is independent if its timing relative to other jobs is irrelevant. If such a job can advance, only its
  * moves are tried, since all other moves can still follow.
  */
-const movesToTry = (simulation: Simulation, { progress, failures }: Moves): readonly Move[] => {
+const movesToTry = (simulation: Simulation, { progress, failures }: Moves): readonly Event[] => {
   const allMoves = [...progress, ...failures];
-  for (const { event } of progress) {
+  for (const event of progress) {
     if (event.kind === 'orders') continue;
     const { job } = event;
     if (simulation.isIndependent(job))
-      return allMoves.filter((move) => move.event.kind !== 'orders' && move.event.job === job);
+      return allMoves.filter((move) => move.kind !== 'orders' && move.job === job);
   }
   // Likewise, if the due orders are all for independent jobs, only issuing them is tried. An `orders` move is always listed first.
   const [first] = progress;
-  if (first?.event.kind === 'orders' && first.event.jobs.every((job) => simulation.isIndependent(job)))
-    return [first];
+  if (first?.kind === 'orders' && first.jobs.every((job) => simulation.isIndependent(job))) return [first];
   return allMoves;
 };
 

@@ -4,6 +4,7 @@
  * The real engine decides, and simulated nodes carry out its orders. They publish and await what is known of their
  * catalogs, and can fail at any time. A state fits into a few bytes, so that `search.ts` can visit many.
  */
+import { groupBy } from '../../../lib/collections/index.ts';
 import type { OrderFacts, StateFacts } from '../engine/facts.ts';
 import { finishedOrderState } from '../engine/order-state.ts';
 import { preparedRun } from '../engine/prepared-run.ts';
@@ -66,19 +67,14 @@ export type Event =
   /** The job fails because a value will never be published. */
   | { readonly kind: 'lacks'; readonly job: Job };
 
-/** One possible event, and the state that it leads to. */
-export interface Move {
-  readonly event: Event;
-  readonly next: Snapshot;
-}
-
+/** The events that are possible in a state. */
 export interface Moves {
   readonly state: RunState;
   readonly isOver: boolean;
   /** The moves that advance the run. If there are none and the run is not over, it is stuck. */
-  readonly progress: readonly Move[];
+  readonly progress: readonly Event[];
   /** The moves in which a job fails spontaneously. */
-  readonly failures: readonly Move[];
+  readonly failures: readonly Event[];
 }
 
 /** The order that the engine sees, indexed by status byte. Times are irrelevant here. */
@@ -145,6 +141,8 @@ export class Simulation {
   readonly #run: StateFacts['run'];
   readonly #jobByOrderKey: ReadonlyMap<string, Job>;
   readonly #jobsByStep: ReadonlyMap<string, readonly Job[]>;
+  readonly #jobsByNode: ReadonlyMap<string, readonly Job[]>;
+  readonly #jobsByTurn: ReadonlyMap<string, readonly Job[]>;
   /** The offset of each awaited key's byte. */
   readonly #keyOffsets: ReadonlyMap<string, number>;
   /** Steps for which it matters whether a target has changed something. */
@@ -168,6 +166,8 @@ export class Simulation {
     const isRefused = preparedRun(this.#run, runId).problem !== undefined;
     this.#jobsByStep = createJobsByStep(isRefused ? [] : steps, this.values, contention);
     this.jobs = [...this.#jobsByStep.values()].flat();
+    this.#jobsByNode = groupBy(this.jobs, ({ node }) => node);
+    this.#jobsByTurn = groupBy(this.jobs, ({ turn }) => turn?.name ?? '');
     this.#jobByOrderKey = this.#indexJobsByOrderKey();
     const awaitedKeys = new Set(this.values.supplies.flatMap((supply) => [...supply.keys]));
     this.#keyOffsets = new Map([...awaitedKeys].map((key, index) => [key, this.jobs.length + index]));
@@ -223,8 +223,7 @@ export class Simulation {
     const groups = new Map<string, JobOffsets[]>();
     for (const job of this.jobs) {
       if (!this.isIndependent(job) || loopNodes.has(job.node)) continue;
-      const nodeHasOtherJob = this.jobs.some((other) => other !== job && other.node === job.node);
-      if (nodeHasOtherJob) continue;
+      if (this.#jobsByNode.get(job.node)?.length !== 1) continue;
       const signature = jobSignature(job.step, job.values);
       const keyOffsets = job.values.publishes.map(({ key }) => this.#offsetOfKey(key));
       const group = groups.get(signature) ?? [];
@@ -300,67 +299,81 @@ export class Simulation {
     });
   }
 
-  /** Everything that can happen next. */
-  movesAt(snapshot: Snapshot): Moves {
-    const state = this.stateOf(snapshot);
-    const progress: Move[] = [];
-    const failures: Move[] = [];
+  /** Everything that can happen next. Orders and starts make nothing else due, so a caller may pass the `state` from before them. */
+  movesAt(snapshot: Snapshot, state = this.stateOf(snapshot)): Moves {
+    const progress: Event[] = [];
+    const failures: Event[] = [];
     const due: Job[] = [];
-    for (const { step, targets, asks: pendingApproval, awaitsReruns } of state.currentSteps) {
+    for (const { step, targets, outcome, asks: pendingApproval, awaitsReruns } of state.currentSteps) {
       const jobs = this.jobsOf(step.name);
       // A pending approval can be given or refused, and a wait for reruns can succeed or fail.
       if (pendingApproval !== undefined || awaitsReruns === true)
         for (const job of jobs) {
-          progress.push(finishMove(snapshot, job, 'unchanged'));
-          failures.push(finishMove(snapshot, job, 'failed'));
+          progress.push(ending(job, 'unchanged'));
+          failures.push(ending(job, 'failed'));
         }
-      for (const [index, { next: dueOrder }] of targets.list.entries()) {
-        const job = jobs[index];
-        if (job === undefined) continue;
-        if (dueOrder !== undefined) due.push(job);
-        else if (this.isOrdered(snapshot, job) && this.#canStart(snapshot, job))
-          progress.push({ event: { kind: 'starts', job }, next: withStatus(snapshot, [job], running) });
+      if (outcome !== undefined) continue;
+      for (const [index, job] of jobs.entries()) {
+        if (snapshot[job.offset] === notStarted) {
+          if (targets.list[index]?.next !== undefined) due.push(job);
+        } else if (this.isOrdered(snapshot, job) && this.#canStart(snapshot, job))
+          progress.push({ kind: 'starts', job });
         else if (this.isRunning(snapshot, job)) {
-          failures.push(finishMove(snapshot, job, 'failed'));
+          failures.push(ending(job, 'failed'));
           progress.push(...this.#movesOfRunning(snapshot, job, state));
         }
       }
     }
-    if (due.length > 0) progress.unshift(ordersMove(snapshot, due));
+    if (due.length > 0) progress.unshift({ kind: 'orders', jobs: due });
     const isOver = state.currentSteps.every(({ outcome }) => outcome !== undefined);
     return { state, isOver, progress, failures };
+  }
+
+  /** The state after events of different jobs. Of the jobs that compete for a node or a turn, the first ones start. */
+  after(snapshot: Snapshot, events: readonly Event[]): Snapshot {
+    const next = snapshot.slice();
+    for (const event of events) {
+      if (event.kind === 'orders') {
+        // A job starts at once, unless it may have to wait for its node or turn.
+        for (const { offset, sharesItsNode, turn } of event.jobs)
+          next[offset] = sharesItsNode || turn !== undefined ? ordered : running;
+      } else if (event.kind === 'publishes') next[this.#offsetOfKey(event.key)] = 1;
+      else if (event.kind === 'ends') next[event.job.offset] = statusOf(event.end);
+      else if (event.kind === 'lacks') next[event.job.offset] = statusOf('failed');
+      else if (this.#canStart(next, event.job)) next[event.job.offset] = running;
+    }
+    return next;
   }
 
   /** The jobs that hold this job's turn, if they have reached its limit. */
   blockingHolders(snapshot: Snapshot, { turn }: Job): readonly Job[] {
     if (turn === undefined) return [];
-    const holders = this.jobs.filter((job) => job.turn?.name === turn.name && this.isRunning(snapshot, job));
+    const holders = (this.#jobsByTurn.get(turn.name) ?? []).filter((job) => this.isRunning(snapshot, job));
     return holders.length < turn.atMost ? [] : holders;
   }
 
   #canStart(snapshot: Snapshot, job: Job): boolean {
-    const isNodeBusy = this.jobs.some((other) => other.node === job.node && this.isRunning(snapshot, other));
+    const isNodeBusy = (this.#jobsByNode.get(job.node) ?? []).some((other) =>
+      this.isRunning(snapshot, other),
+    );
     return !isNodeBusy && this.blockingHolders(snapshot, job).length === 0;
   }
 
   /** A running job can publish a key, fail because a wait can no longer be satisfied, or finish once it has nothing left to do. */
-  #movesOfRunning(snapshot: Snapshot, job: Job, state: RunState): readonly Move[] {
+  #movesOfRunning(snapshot: Snapshot, job: Job, state: RunState): readonly Event[] {
     const { needs, publishes } = job.values;
-    const moves: Move[] = [];
+    const moves: Event[] = [];
     let hasUnpublishedKeys = false;
     for (const { key, after } of publishes) {
       if (this.isPublished(snapshot, key)) continue;
       hasUnpublishedKeys = true;
-      if (!after.every((need) => this.isMet(snapshot, need))) continue;
-      const next = snapshot.slice();
-      next[this.#offsetOfKey(key)] = 1;
-      moves.push({ event: { kind: 'publishes', job, key }, next });
+      if (after.every((need) => this.isMet(snapshot, need))) moves.push({ kind: 'publishes', job, key });
     }
     if (needs.some((need) => this.#isUnsatisfiable(snapshot, need, state)))
-      moves.push({ event: { kind: 'lacks', job }, next: withStatus(snapshot, [job], statusOf('failed')) });
+      moves.push({ kind: 'lacks', job });
     else if (!hasUnpublishedKeys && needs.every((need) => this.isMet(snapshot, need))) {
-      moves.push(finishMove(snapshot, job, 'changed'));
-      if (this.#testedForChanges.has(job.step.name)) moves.push(finishMove(snapshot, job, 'unchanged'));
+      moves.push(ending(job, 'changed'));
+      if (this.#testedForChanges.has(job.step.name)) moves.push(ending(job, 'unchanged'));
     }
     return moves;
   }
@@ -390,23 +403,4 @@ export const hasEnded = ({ steps }: RunState, { step, node }: Job): boolean => {
   );
 };
 
-const withStatus = (snapshot: Snapshot, jobs: readonly Job[], status: number): Snapshot => {
-  const next = snapshot.slice();
-  for (const { offset } of jobs) next[offset] = status;
-  return next;
-};
-
-const finishMove = (snapshot: Snapshot, job: Job, outcome: JobOutcome): Move => ({
-  event: { kind: 'ends', job, end: outcome },
-  next: withStatus(snapshot, [job], statusOf(outcome)),
-});
-
-/** Issues all due orders. Their jobs start at once, unless they may have to wait for their node or turn. */
-const ordersMove = (snapshot: Snapshot, jobs: readonly Job[]): Move => {
-  const next = snapshot.slice();
-  for (const { offset, sharesItsNode, turn } of jobs) {
-    const mayHaveToWait = sharesItsNode || turn !== undefined;
-    next[offset] = mayHaveToWait ? ordered : running;
-  }
-  return { event: { kind: 'orders', jobs }, next };
-};
+const ending = (job: Job, end: JobOutcome): Event => ({ kind: 'ends', job, end });

@@ -31,8 +31,8 @@ export interface PlanSoundness {
   readonly neverRun: readonly string[];
   /** What happens if a step fails, for each step that can. */
   readonly ifFails: readonly { readonly step: string; readonly effect: string }[];
-  /** The number of steps whose failure was not simulated, for lack of time. */
-  readonly untried: number;
+  /** The steps whose failure was not simulated, for lack of time. */
+  readonly untried: readonly string[];
   /** For each target that remains after folding, the number of equivalent targets that it represents. */
   readonly others: ReadonlyMap<string, number>;
 }
@@ -40,8 +40,11 @@ export interface PlanSoundness {
 export const uncheckedText = ({ keyword, steps, aspect }: UncheckedKeyword): string =>
   `${keyword} in ${steps.length === 1 ? 'step' : 'steps'} ${abbreviatedList(steps)}: ${aspect}`;
 
-/** The fraction of the time budget for simulating failures, before the search starts. */
-const failureTrialsTimeShare = 0.2;
+export const untriedText = (steps: readonly string[]): string =>
+  `the plan is too large to simulate in time what happens if ${abbreviatedList(steps)} ${steps.length === 1 ? 'fails' : 'fail'}`;
+
+/** The fraction of the time budget for simulating failures, before the search starts. Waits for values make the search slow. */
+const failureTrialsTimeShare = ({ supplies }: PlanValues): number => (supplies.length > 0 ? 0.2 : 0.5);
 
 /**
  * First simulates a few runs per failing step, and then searches exhaustively for what these runs leave open. `knownValues` has what
@@ -55,7 +58,7 @@ export const soundnessOfPlan = (
   const { plan: limitedPlan, catalogs: catalogValues } = withUsableNames(withTurnLimits(plan), knownValues);
   const folded = foldedPlan(limitedPlan, catalogValues);
   const simulation = new Simulation(folded.plan, folded.catalogValues);
-  const isTrialTimeOver = (): boolean => options.timeUsed() > failureTrialsTimeShare;
+  const isTrialTimeOver = (): boolean => options.timeUsed() > failureTrialsTimeShare(simulation.values);
   const { ifFails, untried, executedSteps } = tryFailures(
     { plan: limitedPlan, noop: false, skip: [] },
     catalogValues,

@@ -2,7 +2,7 @@
 import { failsPlan, isUncaughtFailure } from '../engine/rules.ts';
 import type { RunState, StepState } from '../engine/step-state.ts';
 import { isOk } from '../orders/order.ts';
-import type { Job, Move, Moves, Simulation, Snapshot } from './simulation.ts';
+import type { Event, Job, Moves, Simulation, Snapshot } from './simulation.ts';
 
 /**
  * How a whole step has ended in a run. `skipped`: an earlier failure kept it from starting on any node, and `partly`: on some nodes.
@@ -52,39 +52,45 @@ const trialRunOf = (simulation: Simulation, { steps }: RunState): TrialRun => {
   return { outcome: hasFailed ? 'failed' : 'ok', endings, uncaught, started };
 };
 
-/** Makes moves of different jobs at once. A move only raises bytes of the snapshot. */
-const afterAll = (snapshot: Snapshot, moves: readonly Move[]): Snapshot => {
-  const merged = snapshot.slice();
-  for (const { next } of moves)
-    for (let offset = 0; offset < merged.length; offset += 1)
-      merged[offset] = Math.max(merged[offset] ?? 0, next[offset] ?? 0);
-  return merged;
-};
-
 /** The moves of the next round: those with the lowest rank. Empty if the run has finished or is stuck. */
 const nextMoves = (
   { progress, failures }: Moves,
   mustFail: (job: Job) => boolean,
   rankOf: (job: Job) => number,
-): readonly Move[] => {
-  // Jobs compete for nodes and turns, so they start one by one. Even a failing job starts.
-  const start = progress.find(({ event }) => event.kind === 'orders' || event.kind === 'starts');
-  if (start !== undefined) return [start];
+): readonly Event[] => {
+  const [first] = progress;
+  if (first?.kind === 'orders') return [first];
+  // Even a failing job starts.
+  const starts = progress.filter(({ kind }) => kind === 'starts');
+  if (starts.length > 0) return starts;
   // A job's first move is taken, so it ends as `changed` rather than `unchanged`.
-  const moveByJob = new Map<Job, Move>();
+  const moveByJob = new Map<Job, Event>();
   for (const move of failures)
-    if (move.event.kind !== 'orders' && mustFail(move.event.job)) moveByJob.set(move.event.job, move);
+    if (move.kind !== 'orders' && mustFail(move.job)) moveByJob.set(move.job, move);
   for (const move of progress)
-    if (move.event.kind !== 'orders' && !moveByJob.has(move.event.job)) moveByJob.set(move.event.job, move);
+    if (move.kind !== 'orders' && !moveByJob.has(move.job)) moveByJob.set(move.job, move);
   const lowestRank = [...moveByJob.keys()].reduce((lowest, job) => Math.min(lowest, rankOf(job)), Infinity);
   return [...moveByJob].filter(([job]) => rankOf(job) === lowestRank).map(([, move]) => move);
 };
 
-/** Undefined if the time is over first. */
+/** The state in which these jobs have succeeded, and no other has begun. */
+export const afterSuccessOf = (simulation: Simulation, jobs: readonly Job[]): Snapshot =>
+  simulation.after(
+    simulation.initial,
+    jobs.flatMap((job): Event[] => [
+      ...job.values.publishes.map(({ key }): Event => ({ kind: 'publishes', job, key })),
+      { kind: 'ends', job, end: 'changed' },
+    ]),
+  );
+
+/** Continues the run that has reached `from`. Undefined if the time is over first. */
 export const trialRun = (
   simulation: Simulation,
-  failingJobs: readonly Job[],
-  timing: Timing,
+  {
+    from,
+    failingJobs,
+    timing,
+  }: { readonly from: Snapshot; readonly failingJobs: readonly Job[]; readonly timing: Timing },
   isTimeOver: () => boolean,
 ): TrialRun | undefined => {
   const failingOffsets = new Set(failingJobs.map(({ offset }) => offset));
@@ -94,12 +100,17 @@ export const trialRun = (
     const lead = Number(mustFail(job)) + Number(failingNodes.has(job.node));
     return timing === 'early' ? -lead : lead;
   };
-  let snapshot = simulation.initial;
+  let snapshot = from;
+  // Asking the engine takes most of the time.
+  let knownState: RunState | undefined;
   while (!isTimeOver()) {
-    const moves = simulation.movesAt(snapshot);
+    const moves = simulation.movesAt(snapshot, knownState);
     const round = nextMoves(moves, mustFail, rankOf);
-    if (round.length === 0) return trialRunOf(simulation, moves.state);
-    snapshot = afterAll(snapshot, round);
+    const [first] = round;
+    if (first === undefined)
+      return trialRunOf(simulation, knownState === undefined ? moves.state : simulation.stateOf(snapshot));
+    knownState = first.kind === 'orders' || first.kind === 'starts' ? moves.state : undefined;
+    snapshot = simulation.after(snapshot, round);
   }
   return undefined;
 };

@@ -277,3 +277,77 @@ test('a limit of thousands of failures is simulated with fewer nodes', () => {
   expect(trimmedPlan(plan, new Map(), new Map()).plan.steps[0]?.targets.length).toBeLessThan(300);
   expect(sentencesOf(plan).get('roll')).toBe('smoke is skipped; the plan fails');
 });
+
+const tier = (name: string, size: number): readonly string[] =>
+  Array.from({ length: size }, (_, index) => `${name}${index}`);
+
+/** Each step requires all those above it, as in a plan file. */
+const inSequence = (...steps: readonly (readonly [readonly string[], Partial<Step>?])[]): Plan =>
+  planOf(
+    ...steps.map(([targets, more], index) =>
+      stepOf(`s${index}`, targets, {
+        require: Array.from({ length: index }, (_, earlier) => `s${earlier}`),
+        timeoutMs: 600_000,
+        beginWithinMs: 600_000,
+        ...more,
+      }),
+    ),
+  );
+
+test('an ordinary plan for 500 nodes takes few rounds on few nodes', () => {
+  const tiers = ['db', 'web', 'app', 'lb'].map((name) => tier(name, 125));
+  const plan = inSequence(
+    ...Array.from({ length: 20 }, (_, index) => {
+      const targets = index % 5 === 4 ? tiers.flat() : (tiers[index % 4] ?? []);
+      const limits = { concurrency: 10, maxFailures: Math.floor(targets.length / 10) };
+      return [targets, index % 2 === 1 ? limits : {}] as const;
+    }),
+  );
+  // This clock advances once in each round of a trial, however busy the machine is.
+  let rounds = 0;
+  const { steps } = runPreview({ plan, noop: false, skip: [] }, () => (rounds += 1));
+  expect(steps.filter(({ ifFails }) => ifFails?.endsWith('the plan fails') !== true)).toEqual([]);
+  expect(trimmedPlan(plan, new Map(), new Map()).plan.steps[4]?.targets.length).toBeLessThan(120);
+});
+
+test('failures that are spread over tiers can be tolerated by the step of each', () => {
+  const tiers = ['db', 'web', 'app'].map((name) => tier(name, 60));
+  const plan = inSequence(
+    [tiers.flat(), { maxFailures: 50 }],
+    ...tiers.map((nodes) => [nodes, { maxFailures: 20 }] as const),
+    [tiers.flat()],
+  );
+  const failedNodes = tiers.flatMap((nodes) => nodes.slice(0, 17));
+  const run = { plan, noop: false, skip: [] };
+  const model = play(run, new Set(failedNodes.map((node) => `${node}/s0`)), randomFrom(1));
+  expect(nodesThatRan(model, plan.steps[4] as Step)).not.toEqual([]);
+  expectAgreement(model, plan.steps[0] as Step, failedNodes, sentencesOf(plan).get('s0') ?? '');
+});
+
+test('so it does for limits that are lowered to simulate them', { timeout }, () => {
+  const limited = fc.record({
+    tiers: fc.subarray([tier('db', 2), tier('web', 14), tier('app', 20)], { minLength: 1 }),
+    maxFailures: fc.constantFrom(0, 1, 5, 6, 12, 15),
+    concurrency: fc.constantFrom(3, 50),
+  });
+  let compared = 0;
+  fc.assert(
+    fc.property(fc.array(limited, { minLength: 2, maxLength: 3 }), fc.noShrink(fc.nat()), (steps, seed) => {
+      const plan = inSequence(...steps.map(({ tiers, ...limits }) => [tiers.flat(), limits] as const));
+      compared += compareAll({ plan, noop: false, skip: [] }, sentencesOf(plan), randomFrom(seed));
+    }),
+    { ...settings, numRuns: count / 40 },
+  );
+  expect(compared).toBeGreaterThan(count / 4);
+});
+
+test('if the time runs out, each step that is left says so, also a rollback', () => {
+  const undo = stepOf('undo', ['web1'], { when: [{ steps: ['deploy'], is: 'failed' }] });
+  const plan = planOf(stepOf('deploy', ['web1']), undo);
+  let nowMs = 0;
+  const { steps } = runPreview({ plan, noop: false, skip: [] }, () => (nowMs += 60_000));
+  const unknown = 'unknown, because the plan is too large to simulate in time';
+  expect(steps.map(({ ifFails }) => ifFails)).toEqual([unknown, unknown]);
+  const { untried } = soundnessOfPlan(plan, new Map(), { ...options, timeUsed: () => 0.9 });
+  expect(untried).toEqual(['deploy', 'undo']);
+});

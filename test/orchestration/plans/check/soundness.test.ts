@@ -32,7 +32,7 @@ test('the report on a release shows what each failure leads to', () => {
   expect(soundnessOfPlan(release, known, options)).toMatchObject({
     isSound: true,
     neverRun: [],
-    untried: 0,
+    untried: [],
     ifFails: [
       {
         step: 'primary',

@@ -68,7 +68,7 @@ test('a loop over 1,000 nodes is listed once, and checked', () => {
     ]
   `);
   const soundness = check(plan);
-  expect(soundness).toMatchObject({ isSound: true, untried: 0 });
+  expect(soundness).toMatchObject({ isSound: true, untried: [] });
   expect(effectsOf(soundness)).toMatchInlineSnapshot(`
     [
       "web: no further node starts; finish is skipped; the plan fails",
@@ -87,7 +87,7 @@ test('a loop over 1,000 nodes is listed once, and checked', () => {
 
 test('so is one that tolerates many failures', () => {
   const soundness = check(planFor(1000, 'concurrency: 20, max_failures: 5%'));
-  expect(soundness).toMatchObject({ isSound: true, untried: 0 });
+  expect(soundness).toMatchObject({ isSound: true, untried: [] });
   expect(effectsOf(soundness)[0]).toBe(
     'web: no further node starts once 51 have failed; finish is skipped; the plan fails',
   );
