@@ -64,13 +64,10 @@ const check = async (
   options: CheckOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const request = {
-    plan: planFile,
-    parameters: await planParameters(environment, planFile, parameterArgs, options),
-    compile: options.compile !== false,
-  };
+  const { parameters, within } = await planParameters(environment, planFile, parameterArgs, options);
+  const request = { plan: planFile, parameters, compile: options.compile !== false };
   await withOptionalCluster(environment, options, timeoutMs, async (context) => {
-    const { plan, findings } = await checkPlan(context, request, (compiled) =>
+    const { plan, findings } = await checkPlan(within(context), request, (compiled) =>
       valuesOfCatalogs(environment, compiled, options),
     );
     if (options.json === true) {
@@ -118,9 +115,9 @@ const graph = async (
   if (options.like !== undefined && options.pnml !== true) throw new UsageError('--like requires --pnml');
   const timeoutMs = await timeoutOf(options);
   if (planFile !== undefined) {
-    const parameters = await planParameters(environment, planFile, parameterArgs, options);
+    const { parameters, within } = await planParameters(environment, planFile, parameterArgs, options);
     return withOptionalCluster(environment, options, timeoutMs, async (context) => {
-      const { plan } = await preparePlan(context, { plan: planFile, parameters });
+      const { plan } = await preparePlan(within(context), { plan: planFile, parameters });
       await writeGraph(environment, plan, planNet(plan).net, options);
     });
   }

@@ -52,16 +52,17 @@ const runPlan = async (
   const timeoutMs = await timeoutOf(options);
   const windowOption = await optionalDuration('windowMs', '--window', options.window);
   const { noop, from, skip } = options;
+  const { parameters, within } = await planParameters(environment, planFile, parameterArgs, options);
   const request = {
     plan: planFile,
-    parameters: await planParameters(environment, planFile, parameterArgs, options),
+    parameters,
     noop,
     from,
     skip,
     ...windowOption,
   };
   await withOperations(environment, options, timeoutMs, async (context) =>
-    showStartedRun(environment, context, await startPlan(context, request), options),
+    showStartedRun(environment, context, await startPlan(within(context), request), options),
   );
 };
 

@@ -1,14 +1,20 @@
 /** Parses a plan's parameters from the command line: `version=2.4`, `password=@FILE`, or `--params`. Messages never quote a value. */
-import { readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
 import { Option } from 'commander';
 import { planDirectory } from '../../orchestration/operations/index.ts';
-import { jsonText, parseType, readPlanHeader, selectorParameters } from '../../orchestration/plans/index.ts';
+import type { OfflineContext, OperationContext } from '../../orchestration/operations/index.ts';
+import {
+  jsonText,
+  parseType,
+  readPlanHeader,
+  readTaskJson,
+  selectorParameters,
+} from '../../orchestration/plans/index.ts';
 import type { DeclaredParameter, ParameterValue } from '../../orchestration/plans/index.ts';
 import { warningPrinter } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { jsonParameters } from './task-words.ts';
+import { namesFile, valueInFile } from './value-files.ts';
 
 export interface ParameterOptions {
   readonly params?: string;
@@ -20,66 +26,46 @@ export const paramsOption = (): Option =>
   new Option('--params <json>', 'all parameters as a JSON object, @FILE, or - for standard input');
 
 interface Declarations {
-  readonly parameters: readonly DeclaredParameter[];
+  readonly parameters: readonly Pick<DeclaredParameter, 'name' | 'type'>[];
   /** The names of those that select nodes. */
-  readonly selectors: ReadonlySet<string>;
+  readonly selectors?: ReadonlySet<string>;
 }
 
-/** Empty without a local plan file: for a published plan, or a directory of plans. */
+/** Those of local plans. */
 export const declarationsOf = (
   { workingDirectory }: CommandEnvironment,
-  planFile: string | undefined,
+  paths: readonly string[],
 ): Declarations => {
   const source = planDirectory(workingDirectory);
-  if (planFile === undefined || source.plansIn?.(planFile) !== undefined)
-    return { parameters: [], selectors: new Set() };
-  const opened = source.open(planFile);
-  const file = opened.read(opened.name);
+  const plans = paths.map((path) => source.open(path));
   return {
-    parameters: file === undefined ? [] : readPlanHeader(file).parameters,
-    selectors: selectorParameters((plan) => opened.read(plan), opened.name),
+    parameters: plans.flatMap((opened) => {
+      const file = opened.read(opened.name);
+      return file === undefined ? [] : readPlanHeader(file).parameters;
+    }),
+    selectors: new Set(
+      plans.flatMap((opened) => [...selectorParameters((plan) => opened.read(plan), opened.name)]),
+    ),
   };
 };
 
-/** Unlike `@oncall` or `@scope/package`, this is hardly meant as a string. */
-const pathPattern = /^[./~]|\.\w+$/;
+type Values = Readonly<Record<string, ParameterValue>>;
 
 /** The value of `name=@path`. */
-const valueOfFile = (
-  environment: CommandEnvironment,
-  name: string,
-  path: string,
-  { parameters, selectors }: Declarations,
-): string => {
-  if (selectors.has(name)) return `@${path}`;
-  try {
-    const bytes = readFileSync(resolve(environment.workingDirectory, path));
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes).replace(/\n$/, '');
-  } catch (error) {
-    const isMissing =
-      error instanceof Error && 'code' in error && (error.code === 'ENOENT' || error.code === 'EISDIR');
-    const isSensitive = parameters.some((one) => one.name === name && /\bSensitive\b/.test(one.type));
-    const advice = 'for a string that starts with @, use --params';
-    if (!isMissing || isSensitive || pathPattern.test(path))
-      throw new UsageError(
-        `the file for ${name} cannot be read: check that it exists and is UTF-8; ${advice}`,
-      );
-    warningPrinter(environment)(`the value of ${name} names no file, so it is used as written: ${advice}`);
-    return `@${path}`;
-  }
-};
+type AtSignRule = (name: string, path: string) => string;
 
-/** `planFile` is undefined for a published plan. */
-export const planParameters = async (
+const parametersOf = async (
   environment: CommandEnvironment,
-  planFile: string | undefined,
   words: readonly string[],
   { params }: ParameterOptions,
-): Promise<Readonly<Record<string, ParameterValue>>> => {
+  valueWithAtSign: AtSignRule,
+): Promise<Values> => {
   if (params !== undefined) {
     if (words.length > 0)
       throw new UsageError('give the parameters either with --params or as name=VALUE, not both');
     const given = await jsonParameters(params, environment);
+    if (params.startsWith('@'))
+      warningPrinter(environment)(`read the parameters from the file ${params.slice(1)}`);
     return Object.fromEntries([...given].map(([name, { value }]) => [name, value]));
   }
   const parameters = new Map<string, string>();
@@ -88,20 +74,99 @@ export const planParameters = async (
     if (name === undefined || text === undefined)
       throw new UsageError('a plan parameter must have the form name=value');
     if (parameters.has(name)) throw new UsageError(`the parameter ${name} is given twice`);
-    parameters.set(
-      name,
-      text.startsWith('@')
-        ? valueOfFile(environment, name, text.slice(1), declarationsOf(environment, planFile))
-        : text,
-    );
+    parameters.set(name, text.startsWith('@') ? valueWithAtSign(name, text.slice(1)) : text);
   }
   return Object.fromEntries(parameters);
 };
 
+/** For `plan start`. Pipelines pass it other people's text, so no value is a file. */
+export const requestParameters = (
+  environment: CommandEnvironment,
+  words: readonly string[],
+  options: ParameterOptions,
+): Promise<Values> =>
+  parametersOf(environment, words, options, (name, path) => {
+    if (!namesFile(environment, path)) return `@${path}`;
+    throw new UsageError(
+      `the value of ${name} names a file, which plan start does not read: pass the file's content, or the text with its @, as JSON with --params`,
+    );
+  });
+
+/** Unlike `@example.com` or `@scope/package`, this is hardly meant as a string: `/`, `./`, `../`, `~/` or a drive. */
+const explicitPath = /^(?:\.{0,2}|~|[a-z]:)[/\\]/i;
+
+const valueOfFile = (
+  environment: CommandEnvironment,
+  name: string,
+  path: string,
+  { parameters, selectors }: Declarations,
+): string => {
+  // The compiler reads it, as a list of nodes.
+  if (selectors?.has(name) === true) return `@${path}`;
+  if (namesFile(environment, path)) return valueInFile(environment, name, path).replaceAll(/\r\n?/g, '\n');
+  const advice = 'for a string that starts with @, use --params';
+  const isSensitive = parameters.some((one) => one.name === name && /\bSensitive\b/.test(one.type));
+  if (isSensitive || explicitPath.test(path))
+    throw new UsageError(`the file for ${name} does not exist: check its path; ${advice}`);
+  warningPrinter(environment)(`the value of ${name} names no file, so it is used as written: ${advice}`);
+  return `@${path}`;
+};
+
+/** Whether a selector's `@path` comes from the value. The plan may complete a path that the value begins. */
+const mentionsFile = (value: unknown, path: string): boolean => {
+  if (typeof value === 'object' && value !== null)
+    return Object.values(value).some((member) => mentionsFile(member, path));
+  if (typeof value !== 'string') return false;
+  // A string can hold a list as JSON, with escapes.
+  if (value.trimStart().startsWith('[') && mentionsFile(readTaskJson(value), path)) return true;
+  return [...value.matchAll(/(?:^|[\s,(])@["']?/g)]
+    .map((match) => value.slice(match.index + match[0].length))
+    .some((rest) => rest.startsWith(path) || path.startsWith(rest));
+};
+
+interface GivenParameters {
+  readonly parameters: Values;
+  /** The context to compile with. Only the compiler knows which values become selectors, and so name lists of nodes. */
+  readonly within: <Context extends OperationContext | OfflineContext>(context: Context) => Context;
+}
+
+/** `plan` is a local plan, or returns the declarations of other plans. */
+export const planParameters = async (
+  environment: CommandEnvironment,
+  plan: string | (() => Declarations),
+  words: readonly string[],
+  options: ParameterOptions,
+): Promise<GivenParameters> => {
+  const parameters = await parametersOf(environment, words, options, (name, path) =>
+    valueOfFile(
+      environment,
+      name,
+      path,
+      typeof plan === 'string' ? declarationsOf(environment, [plan]) : plan(),
+    ),
+  );
+  const within: GivenParameters['within'] = (context) => {
+    const { source } = context;
+    const nodeList = (path: string): readonly string[] => {
+      const name = Object.keys(parameters).find((one) => mentionsFile(parameters[one], path));
+      if (name === undefined) return source.nodeList(path);
+      if (options.params !== undefined)
+        throw new UsageError(
+          `${name} selects the nodes in a file, but a value in --params is never a file: list the nodes, or write ${name}=@FILE`,
+        );
+      const selectors = source.nodeList(path);
+      warningPrinter(environment)(`read the nodes of ${name} from the file ${path}`);
+      return selectors;
+    };
+    return { ...context, source: { ...source, nodeList } };
+  };
+  return { parameters, within };
+};
+
 /** A schedule stores strings, which the declared types convert. Throws if another value would not survive that. */
 export const asStrings = (
-  parameters: Readonly<Record<string, ParameterValue>>,
-  declared: readonly DeclaredParameter[],
+  parameters: Values,
+  declared: Declarations['parameters'],
 ): Readonly<Record<string, string>> => {
   const entries = Object.entries(parameters).map(([name, value]): [string, string] => {
     if (typeof value === 'string') return [name, value];

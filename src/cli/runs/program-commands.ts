@@ -265,9 +265,7 @@ const runTask = async (
   if (params !== undefined && words.length > 0)
     throw new UsageError('give the parameters either with --params or as name=VALUE, not both');
   const enteredParameters =
-    params === undefined
-      ? parseTaskArguments(words, workingDirectory)
-      : await jsonParameters(params, environment);
+    params === undefined ? parseTaskArguments(words, environment) : await jsonParameters(params, environment);
   const taskRequest = { name, typed: enteredParameters, noop: options.noop === true };
   await runProgram(environment, options, {
     name: 'task',

@@ -8,6 +8,7 @@ import type { Command } from 'commander';
 import { onOneLine, withoutUnprintable } from '../../lib/text/index.ts';
 import {
   listPublications,
+  planDirectory,
   publishPlans,
   showPublication,
   startPublished,
@@ -22,7 +23,13 @@ import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
 import { showStartedRun } from './follow-command.ts';
 import { signerOf } from './order-commands.ts';
-import { parametersHelp, paramsOption, planParameters, type ParameterOptions } from './plan-parameters.ts';
+import {
+  declarationsOf,
+  paramsOption,
+  planParameters,
+  requestParameters,
+  type ParameterOptions,
+} from './plan-parameters.ts';
 import { withOperations } from './with-operations.ts';
 
 interface PublishOptions extends ClientOptions, ParameterOptions {
@@ -95,10 +102,17 @@ const publish = async (
   const timeoutMs = await timeoutOf(options);
   const { nodes, commit, prune, force, dryRun } = options;
   const key = await planSignerOf(environment, options);
-  const fixed = await planParameters(environment, plan, parameterArgs, options);
+  const plansToPublish = (): readonly string[] =>
+    planDirectory(environment.workingDirectory).plansIn?.(plan) ?? [plan];
+  const { parameters: fixed, within } = await planParameters(
+    environment,
+    () => declarationsOf(environment, plansToPublish()),
+    parameterArgs,
+    options,
+  );
   const request = { plan, fixed, nodes, commit, prune, force, key, dryRun };
   await withOperations(environment, options, timeoutMs, async (context) => {
-    const plans = await publishPlans(context, request);
+    const plans = await publishPlans(within(context), request);
     if (options.json === true) writeData(environment, { plans });
     else writeLines(environment, plans.flatMap(dryRun ? differenceLines : publishedLines));
     if (dryRun && plans.some(({ change }) => change !== 'unchanged')) throw new EndedWith(exitCodes.conflict);
@@ -202,7 +216,7 @@ const start = async (
   const timeoutMs = await timeoutOf(options);
   const window = await optionalDuration('windowMs', '--window', options.window);
   const { noop, idempotencyKey } = options;
-  const parameters = await planParameters(environment, undefined, parameterArgs, options);
+  const parameters = await requestParameters(environment, parameterArgs, options);
   const request = { plan, parameters, noop, idempotencyKey, ...window };
   await withOperations(environment, options, timeoutMs, async (context) =>
     showStartedRun(environment, context, await startPublished(context, request), options),
@@ -231,7 +245,7 @@ export const addPublishCommands = (plan: Command, environment: CommandEnvironmen
   clientCommand(plan, 'start', 'request')
     .description('ask the servers to run a published plan, and follow it; exit codes as for plan run')
     .argument('<name>', nameHelp)
-    .argument('[parameter...]', parametersHelp)
+    .argument('[parameter...]', 'the parameters of the plan, as name=value')
     .addOption(paramsOption())
     .option('--noop', 'only report what would change')
     .option('--idempotency-key <key>', 'a repeated command with this key starts no second run')

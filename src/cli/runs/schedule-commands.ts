@@ -117,13 +117,12 @@ const add = async (
   checkScheduleName(name);
   const timing = timingOf(options);
   const zone = zoneOf(environment, options);
-  const localFile = options.published === true ? undefined : planFile;
-  const parameters = await planParameters(environment, localFile, parameterArgs, options);
   await withOperations(environment, options, timeoutMs, async (context) => {
-    const needsPublishedTypes = localFile === undefined && options.params !== undefined;
-    const declared = needsPublishedTypes
-      ? await showPublication(context, planFile)
-      : declarationsOf(environment, localFile);
+    const declared =
+      options.published === true
+        ? await showPublication(context, planFile)
+        : declarationsOf(environment, [planFile]);
+    const { parameters, within } = await planParameters(environment, () => declared, parameterArgs, options);
     const nowMs = await clusterTime(context);
     const begins = parseTiming(timing, zone, nowMs);
     const request = {
@@ -137,7 +136,7 @@ const add = async (
       replace: options.replace === true,
       published: options.published === true,
     };
-    const schedule = await addSchedule(context, request, nowMs);
+    const schedule = await addSchedule(within(context), request, nowMs);
     if (options.json === true) return writeStatus(environment, context, name, nowMs);
     const nextMs = nextTime(schedule, nowMs) ?? nowMs;
     environment.stdout.write(

@@ -2,12 +2,14 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { decodeText, encodingProblem } from '../../lib/text/index.ts';
 import { isObject } from '../../lib/values/index.ts';
 import type { TaskArgument } from '../../orchestration/operations/index.ts';
 import { readTaskJson, taskJsonProblem } from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { standardInput } from '../command/standard-input.ts';
+import { namesFile, valueInFile } from './value-files.ts';
 
 const parameterName = /^[a-z][a-z0-9_]*$/;
 /** `name=text` or `name:=JSON`. Captures the name, the operator and the value. */
@@ -18,7 +20,7 @@ const parseArgument = (
   name: string,
   operator: string,
   text: string,
-  workingDirectory: string,
+  environment: CommandEnvironment,
 ): TaskArgument => {
   if (operator === ':=') {
     const value = readTaskJson(text);
@@ -29,18 +31,15 @@ const parseArgument = (
   }
   // With `isBare`, the parameter's declared type later decides whether the text is parsed as JSON.
   if (!text.startsWith('@')) return { value: text, isBare: true };
-  try {
-    return { value: readFileSync(resolve(workingDirectory, text.slice(1)), 'utf8').replace(/\n$/, '') };
-  } catch {
-    throw new UsageError(
-      `the file for ${name} cannot be read: for a string that starts with @, write ${name}:=JSON`,
-    );
-  }
+  if (namesFile(environment, text.slice(1))) return { value: valueInFile(environment, name, text.slice(1)) };
+  throw new UsageError(
+    `the file for ${name} cannot be read: for a string that starts with @, write ${name}:=JSON`,
+  );
 };
 
 export const parseTaskArguments = (
   words: readonly string[],
-  workingDirectory: string,
+  environment: CommandEnvironment,
 ): ReadonlyMap<string, TaskArgument> => {
   const found = new Map<string, TaskArgument>();
   for (const word of words) {
@@ -48,22 +47,25 @@ export const parseTaskArguments = (
     if (name === undefined)
       throw new UsageError('a task parameter must have the form name=text or name:=JSON');
     if (found.has(name)) throw new UsageError(`the parameter ${name} is given twice`);
-    found.set(name, parseArgument(name, operator, text, workingDirectory));
+    found.set(name, parseArgument(name, operator, text, environment));
   }
   return found;
 };
 
 const paramsText = async (option: string, environment: CommandEnvironment): Promise<string> => {
   if (option !== '-' && !option.startsWith('@')) return option;
+  let bytes: Uint8Array;
   try {
-    const bytes =
+    bytes =
       option === '-'
         ? await buffer(standardInput(environment))
         : readFileSync(resolve(environment.workingDirectory, option.slice(1)));
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch {
-    throw new UsageError(`--params ${option} cannot be read: check that it exists and is UTF-8`);
+    throw new UsageError(`--params ${option} cannot be read: check that it exists`);
   }
+  const text = decodeText(bytes);
+  if (text === undefined) throw new UsageError(`--params ${option} ${encodingProblem(bytes)}`);
+  return text;
 };
 
 /** Bolt's `--params`: a JSON object, `@FILE`, or `-` for standard input. */

@@ -2,6 +2,7 @@
 export { editDistance, nearestName } from './nearest-name.ts';
 export { onOneLine, printableJson, withoutUnprintable } from './printable-json.ts';
 export {
+  decodeText,
   decodeTextFile,
   decodeTextStream,
   EncodingError,

@@ -20,9 +20,12 @@ const decoded = (bytes: Uint8Array, encoding: Encoding): string | undefined => {
   }
 };
 
-/** The text without a byte-order mark, with \n after each line. Undefined if it is neither UTF-8 nor UTF-16. */
+/** The text without a byte-order mark. Undefined if it is neither UTF-8 nor UTF-16. */
+export const decodeText = (bytes: Uint8Array): string | undefined => decoded(bytes, encodingOf(bytes));
+
+/** Like `decodeText`, with \n after each line. */
 export const decodeTextFile = (bytes: Uint8Array): string | undefined =>
-  decoded(bytes, encodingOf(bytes))?.replaceAll(/\r\n?/g, '\n');
+  decodeText(bytes)?.replaceAll(/\r\n?/g, '\n');
 
 /** Certificates and keys in binary form begin with the ASN.1 tag SEQUENCE (0x30), and a length in long form (above 0x80). */
 export const isDer = (bytes: Uint8Array): boolean => bytes[0] === 0x30 && (bytes[1] ?? 0) > 0x80;

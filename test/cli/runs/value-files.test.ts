@@ -1,0 +1,85 @@
+/** Parameters in files, as editors and shells save them. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, describe, expect, test } from 'vitest';
+import { readPlanRun } from '../../../src/orchestration/plans/index.ts';
+import { runCommand, temporaryDirectory } from '../support/command.ts';
+import { catalogKey, FakeCluster, nodeRecordOf } from './support.ts';
+
+const directory = temporaryDirectory();
+afterAll(() => directory.remove());
+const write = (name: string, content: string | Uint8Array): void =>
+  writeFileSync(join(directory.path, name), content);
+mkdirSync(join(directory.path, 'modules/shop/tasks'), { recursive: true });
+write('modules/shop/tasks/set.sh', '');
+write(
+  'p.yaml',
+  'parameters: { word: { type: String } }\nsteps: [{ name: a, task: shop::set, targets: web1, parameters: { word: $word } }]',
+);
+
+const plan = ['plan', 'run', 'p.yaml', '--no-wait'];
+const task = ['task', 'run', 'shop::set', '--nodes', 'web1', '--no-wait'];
+
+/** The value that the node is sent. */
+const sent = async (...line: readonly string[]): Promise<{ word: unknown; stderr: string }> => {
+  const cluster = new FakeCluster({
+    web1: nodeRecordOf({ takes: ['task', 'script'], knows: ['task', 'script'], catalogKey }),
+  });
+  const { stderr } = await runCommand(line, { workingDirectory: directory.path, client: cluster.client });
+  const read = readPlanRun(cluster.matching('plans/*/runs/*')[0]?.value ?? new Uint8Array());
+  const work = read.ok ? read.value.plan.steps[0]?.work : undefined;
+  return { word: work?.kind === 'task' ? work.parameters['word'] : undefined, stderr };
+};
+
+const savedAs: Readonly<Record<string, (line: string) => string | Uint8Array>> = {
+  'no newline': (line) => line,
+  'a newline': (line) => `${line}\n`,
+  'a byte-order mark and CRLF': (line) => `\uFEFF${line}\r\n`,
+  'UTF-16': (line) => Buffer.from(`\uFEFF${line}\r\n`, 'utf16le'),
+  'big-endian UTF-16': (line) => Buffer.from(`\uFEFF${line}\r\n`, 'utf16le').swap16(),
+};
+
+describe.each([plan, task])('%s', (...command) => {
+  test.each(Object.entries(savedAs))('reads a file with %s', async (_, save) => {
+    write('word.txt', save(' gehéim '));
+    write('all.json', save('{"word":" gehéim "}'));
+    const { word, stderr } = await sent(...command, 'word=@word.txt');
+    expect([word, stderr]).toEqual([' gehéim ', expect.stringContaining('read word from the file word.txt')]);
+    expect((await sent(...command, '--params', '@all.json')).word).toBe(' gehéim ');
+  });
+
+  test('refuses another encoding, instead of changing the value', async () => {
+    write('word.txt', Buffer.from('gehéim\n', 'latin1'));
+    expect(await sent(...command, 'word=@word.txt')).toEqual({
+      word: undefined,
+      stderr: 'futurestore: word.txt, the file for word, is not UTF-8 text (see line 1): save it as UTF-8\n',
+    });
+  });
+});
+
+test('a plan gets the lines of a Windows file with LF, and a task as they are', async () => {
+  write('word.txt', 'a\r\nb\r\n');
+  expect((await sent(...plan, 'word=@word.txt')).word).toBe('a\nb');
+  expect((await sent(...task, 'word=@word.txt')).word).toBe('a\r\nb');
+});
+
+test.each([
+  '@example.com',
+  '@scope/package',
+  '@.example.com',
+  '@modules',
+  '@p.yaml/x',
+  '@',
+  `@${'x'.repeat(300)}`,
+])('text %# names no file, and reaches the node as written', async (text) =>
+  expect((await sent(...plan, `word=${text}`)).word).toBe(text),
+);
+
+test.each(['/none', './none', '../none', '~/none', String.raw`C:\none`])(
+  'the missing file %s is an error',
+  async (path) =>
+    expect(await sent(...plan, `word=@${path}`)).toEqual({
+      word: undefined,
+      stderr: expect.stringContaining('does not exist') as string,
+    }),
+);
