@@ -177,7 +177,7 @@ export { nodeRecordsByName, signedKeywordsProblem, unfitNodesProblem } from './n
 export { provePlan, type PlanProof } from './proof/prove.ts';
 export { proofLines } from './proof/report.ts';
 export { withEnforcedApprovals } from './proof/controls.ts';
-export { newerKeywords, newerKeywordsIn } from './published/newer-keywords.ts';
+export { keywordMissedIn, newerKeywords, newerKeywordsIn } from './published/newer-keywords.ts';
 export * from './published/signed-plan.ts';
 export { readSignedPlan, readSignedText, signedPlanBytesMax } from './records/signed-plans.ts';
 export { noScripts, storedSources, type PlanHolder } from './published/stored-sources.ts';

@@ -35,7 +35,12 @@ export const buildRun = (source: RunSource, inventory: Inventory): BuiltRun => {
   const { steps } = built.run.plan;
   const records = nodeRecordsByName(built.allowedNodes);
   const isSigned = source.kind !== 'schedule' && source.publication.signature !== undefined;
-  const keywords = isSigned ? newerKeywordsIn(source.publication) : [];
+  const keywords = isSigned
+    ? newerKeywordsIn(source.publication, {
+        ...built.run.publication?.parameters,
+        ...source.publication.fixed,
+      })
+    : [];
   const unfit = unfitNodesProblem(steps, records) ?? signedKeywordsProblem(steps, keywords, records);
   return unfit === undefined ? built : refused('unfit_nodes', unfit);
 };

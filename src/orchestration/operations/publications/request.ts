@@ -13,7 +13,7 @@ import { parsePrincipal } from '../../../protocol/scopes/index.ts';
 import {
   isOpenRequest,
   idempotentRequestPrefix,
-  newerKeywords,
+  keywordMissedIn,
   readRequestAnswer,
   recordContentType,
   requestValidMs,
@@ -163,9 +163,7 @@ const refusalError = (
   { countsActor }: { readonly countsActor: boolean },
 ): Error => {
   // Publishing has compiled the plan, so only an older leader can lack one of its keywords.
-  const unknown = newerKeywords.find((keyword) =>
-    problems.some((one) => one.includes(`unknown keyword ${keyword}:`)),
-  );
+  const unknown = keywordMissedIn(problems);
   if (reason === 'invalid_plan')
     return new InvalidPlanError(
       unknown === undefined

@@ -3,6 +3,7 @@ import { compilePlan, listedSteps, newerKeywordsIn, planProblemText } from '../.
 import type {
   SelectorData,
   KnownNode,
+  Parameters,
   Plan,
   Schedule,
   StoredPlan,
@@ -83,8 +84,8 @@ export const addSchedule = async (
   return schedule;
 };
 
-const requirementsOf = (plan: Pick<StoredPlan, 'files'>): Pick<Schedule, 'requires'> => {
-  const requires = newerKeywordsIn(plan);
+const requirementsOf = (plan: StoredPlan, parameters: Parameters): Pick<Schedule, 'requires'> => {
+  const requires = newerKeywordsIn(plan, parameters);
   return requires.length > 0 ? { requires } : {};
 };
 
@@ -97,7 +98,7 @@ const newSchedule = async (context: OperationContext, request: ScheduleRequest):
   }
   const allNodes = await knownNodes(context.client, context.timeoutMs);
   const copy = await copiedPlan(context, request, allNodes);
-  const schedule = { ...copy, ...settings, ...requirementsOf(copy) };
+  const schedule = { ...copy, ...settings, ...requirementsOf(copy, parameters) };
   // Only to verify that the stored copy can run.
   await compileSchedule(context, schedule, allNodes);
   return schedule;
@@ -111,7 +112,13 @@ const publishedPlanReference = async (
   const { publication } = await findPublication(context, plan);
   const problems = parameterProblems(publication, parameters);
   if (problems.length > 0) throw new InvalidPlanError(problems);
-  return { plan, files: {}, tasks: {}, published: true, ...requirementsOf(publication) };
+  return {
+    plan,
+    files: {},
+    tasks: {},
+    published: true,
+    ...requirementsOf(publication, { ...parameters, ...publication.fixed }),
+  };
 };
 
 /** Compiles the plan to find the files and tasks that it uses, and returns copies of them to store in the schedule. */

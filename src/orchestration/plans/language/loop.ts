@@ -5,7 +5,7 @@ import type { Loop, SubPlan } from './outline.ts';
 import { isMap, type YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
 import { selectedBy } from './step-targets.ts';
-import { commonFieldsOf, maxFailuresOf } from './step.ts';
+import { commonFieldsOf, concurrencyIn, maxFailuresOf } from './step.ts';
 
 interface LoopContext {
   readonly select: (selectors: readonly string[]) => SelectedNodes;
@@ -38,7 +38,7 @@ export const readLoop = (
 ): Loop | undefined => {
   const [parameter, selectors] = variableOf(step) ?? [];
   const nodes = selectors && selectedBy(selectors, select);
-  const concurrency = step.field('concurrency')?.integerAtLeast(1) ?? 1;
+  const concurrency = concurrencyIn(step.field('concurrency'), nodes?.length ?? 0) ?? 1;
   const maxFailures = maxFailuresOf(step.field('max_failures'), nodes?.length ?? 0) ?? 0;
   if (parameter === undefined || nodes === undefined) return undefined;
 

@@ -1,7 +1,8 @@
 /** Validates the references between the steps of one file, and sorts the steps by their dependencies. */
 import type { Comparison } from '../plan.ts';
 import { isProgram } from '../orders/work.ts';
-import type { StepDraft, OutcomeTest } from './step.ts';
+import type { StepDraft } from './step.ts';
+import type { OutcomeTest } from './when.ts';
 import type { YamlPart } from './parts.ts';
 import { nameSuggestion, forMessage } from './problems.ts';
 

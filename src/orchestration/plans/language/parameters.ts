@@ -195,6 +195,12 @@ export const namesDeclared = (plan: YamlPart): readonly string[] => {
 export const resultPath = (text: string): readonly string[] =>
   text === 'output' ? [] : text.replace(/^data\./, '').split('.');
 
+export const twoResultsAdvice =
+  'two results cannot be compared: let each node print its own answer, as for when: role.output == leader, if need be with a task that gets the other result as a parameter';
+
+/** A comparison whose right side is `$step.path` or `${step.path}`. Captures `step`. */
+const comparisonWithResult = /^\s*[\w-]+\.[\w.-]+ *[=!]= *["']?\$\{?([\w-]+)\./;
+
 /** A string that is only `$step.path`, such as `$build.data.url`. */
 const wholeResultReference = /^\$(?<step>[a-z0-9][\w-]*)\.(?<path>[\w-]+(?:\.[\w-]+)*)$/i;
 /** A string that is only `$name` or `${name}`. */
@@ -246,6 +252,8 @@ const lookUpOrReport = (
   // `valuesOf` has already reported each declared parameter without a value.
   if (parameterNames.includes(name)) return undefined;
   const [step = ''] = name.split('.');
+  const compared = comparisonWithResult.exec(String(part.value))?.[1];
+  if (compared?.startsWith(step) === true && steps.has(compared)) return part.reportProblem(twoResultsAdvice);
   if (steps.has(step))
     return part.reportProblem(
       `${forMessage(step)} is a step, not a parameter: its result can only be compared in when, or be the entire value of a class or task parameter, written as $${step}.output or $${step}.FIELD; for a literal dollar sign, write \${$}`,

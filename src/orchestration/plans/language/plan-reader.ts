@@ -21,8 +21,9 @@ import { isMap, alreadyReported, YamlPart, readUnquoted } from './parts.ts';
 import { forMessage } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
 import { notExpanded } from './shell-line.ts';
-import { draftOf, kindOfStep, noExpressionsAdvice, readWhen, stepName } from './step.ts';
+import { draftOf, kindOfStep, noExpressionsAdvice, stepName } from './step.ts';
 import type { StepDraft, StepKind } from './step.ts';
+import { readWhen } from './when.ts';
 import type { Programs } from './work.ts';
 
 /** A file with a plan, as it is on the disk. */
@@ -102,6 +103,8 @@ export class PlanReader {
   readonly #hooks: ReaderHooks;
   /** By selectors, because each iteration of a loop repeats them. */
   readonly #selections = new Map<string, SelectedNodes>();
+  /** Of the plans that are being read. */
+  readonly #stepNames: FileScope['stepNames'][] = [];
   /** The steps inside a loop count once. */
   #stepCount = 0;
   /** Set while the sub-plan of a loop is read. */
@@ -157,12 +160,14 @@ export class PlanReader {
       planStack: [...enclosingPlans, name],
     };
     const items: Item[] = [];
+    this.#stepNames.push(scope.stepNames);
     for (const [index, entry] of entries.entries()) {
       // `#readItem` has reported that the plan has too many steps.
       if (this.#stepCount > stepsMax) break;
       const item = this.#substituteAndRead(entry, index, scope);
       if (item !== undefined) items.push(item);
     }
+    this.#stepNames.pop();
     return {
       file: root.file,
       ...(description !== undefined && { description }),
@@ -219,7 +224,7 @@ export class PlanReader {
     if (name === undefined) return undefined;
     const require = part.field('require')?.texts();
     // `when` has two forms: an outcome test (`smoke.failed`) decides for the whole step, and a comparison of results for each target.
-    const { outcomeTests, comparisons } = readWhen(part.field('when'));
+    const { outcomeTests, comparisons } = readWhen(part.field('when'), this.#stepNames);
     const isLoop = kind === 'plan' && part.field('for_each') !== undefined;
     const what = kind === undefined || isLoop ? undefined : stepsWithoutTargets[kind];
     if (comparisons.length > 0 && what !== undefined) {
@@ -394,7 +399,7 @@ const emptyItem = (part: YamlPart, index: number): Item | undefined => {
   const name = stepName(part, index + 1);
   if (name === undefined) return undefined;
   const require = part.field('require')?.texts();
-  const { outcomeTests } = readWhen(part.field('when'));
+  const { outcomeTests } = readWhen(part.field('when'), []);
   return {
     name,
     index,

@@ -7,13 +7,12 @@ import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import { defaultBeginWithinMs, defaultTimeoutMs } from '../runs/default-limits.ts';
 import { takesMembersDown } from '../engine/rolling.ts';
-import type { Check, Comparison, Condition, ValueBinding, Step, StepTurn } from '../plan.ts';
+import type { Check, ValueBinding, Step, StepTurn } from '../plan.ts';
 import { settingNames, type ProgramSettings, type Work } from '../orders/work.ts';
 import { approvalWork } from './approval.ts';
 import { fileWork, type LocalFiles } from './file-steps.ts';
 import { stepKeywords } from './keywords.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
-import { resultPath } from './parameters.ts';
 import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
@@ -179,7 +178,7 @@ const nodeStepFieldsOf = (
   const check = healthCheckOf(step.field('check'), settings);
   const targets = targetsOf(step, context.select);
   const turn = turnOf(step.field('turn'));
-  const concurrency = step.field('concurrency')?.integerAtLeast(1);
+  const concurrency = concurrencyIn(step.field('concurrency'), targets?.length ?? 0);
   const explicitMaxFailures = maxFailuresOf(step.field('max_failures'), targets?.length ?? 0);
   if (work === undefined || targets === undefined) return undefined;
 
@@ -312,82 +311,23 @@ const turnOf = (turn: YamlPart | undefined): StepTurn | undefined => {
   return { name, atMost: turn.field('at_most')?.integerAtLeast(1) ?? 1 };
 };
 
-/** A number, or a share of the targets, rounded down: 10% of 5 nodes are none. */
-export const maxFailuresOf = (part: YamlPart | undefined, targetCount: number): number | undefined => {
-  if (part === undefined) return undefined;
-  if (typeof part.value !== 'string') return part.integerAtLeast(0);
-  const digits = /^(\d{1,3}) ?%$/.exec(part.value.trim())?.[1];
-  if (digits === undefined || Number(digits) > 100)
-    return part.reportProblem('must be a number such as 2, or a percentage of the targets such as 10%');
-  return Math.floor((Number(digits) * targetCount) / 100);
-};
-
-const conditionWords: readonly Condition['is'][] = ['ok', 'changed', 'unchanged', 'failed', 'skipped'];
-
-/** A condition on another step's outcome. */
-export interface OutcomeTest {
-  readonly step: string;
-  readonly is: Condition['is'];
-}
-
-/** Reads `when`: conditions on other steps' outcomes, and comparisons of their results. */
-export const readWhen = (
-  when: YamlPart | undefined,
-): { readonly outcomeTests: readonly OutcomeTest[]; readonly comparisons: readonly Comparison[] } => {
-  const outcomeTests: OutcomeTest[] = [];
-  const comparisons: Comparison[] = [];
-  for (const item of when?.items() ?? []) {
-    const written = item.text()?.trim();
-    if (written === undefined) continue;
-    const comparison = readComparison(item, written);
-    const outcomeTest = parseOutcomeTest(written);
-    if (comparison !== undefined) comparisons.push(comparison);
-    else if (outcomeTest !== undefined) outcomeTests.push(outcomeTest);
-    else item.reportProblem(invalidConditionText(written));
-  }
-  return { outcomeTests, comparisons };
-};
-
-/** Parses a condition such as `smoke.failed`. Undefined if it has another form. */
-const parseOutcomeTest = (written: string): OutcomeTest | undefined => {
-  const [step = '', word, ...extraWords] = written.split('.');
-  const outcome = conditionWords.find((each) => each === word);
-  if (outcome === undefined || extraWords.length > 0) return undefined;
-  return { step, is: outcome };
-};
-
-/** Such as `role.output == primary` or `status.data.version != '2.4'`. */
-const comparisonPattern =
-  /^(?<step>[\w-]+)\.(?<path>output|data(?:\.[\w-]+)+) *(?<operator>==|!=) *(?<operand>\S.*)$/s;
-
-/** Undefined if the condition is not a comparison. */
-const readComparison = (item: YamlPart, written: string): Comparison | undefined => {
-  const groups = comparisonPattern.exec(written)?.groups;
-  if (groups === undefined) return undefined;
-  const { step = '', path = '', operator, operand = '' } = groups;
-  if (isLikelyMistake(operand))
-    item.reportProblem(
-      `${forMessage(operand)} would be compared as one string: write several conditions as a list, each with == or !=, or put the string in quotes`,
+/** A number, or a share of all targets, rounded down to no less than `min`. */
+const limitOf = (part: YamlPart | undefined, targetCount: number, min: number): number | undefined => {
+  if (typeof part?.value !== 'string') return part?.integerAtLeast(min);
+  const written = part.value.trim();
+  if (/^\d+$/.test(written))
+    return part.reportProblem(
+      'is a number in a string: write it without quotes, or give its parameter the type Variant[Integer, Pattern[/%$/]]',
     );
-  const withoutQuotes = operand.replace(/^(['"])(.*)\1$/s, '$2');
-  return { step, path: resultPath(path), isEqual: operator === '==', text: withoutQuotes };
+  const percent = Number(/^(\d{1,3}) ?%$/.exec(written)?.[1]);
+  if (percent >= min && percent <= 100) return Math.max(Math.floor((percent * targetCount) / 100), min);
+  return part.reportProblem('must be a number such as 2, or a percentage of the targets such as 10%');
 };
 
-const logicalOperator = String.raw`(?:\s(?:and|or)\s|&&|\|\|)`;
-/** The start of `smoke.ok`, `not smoke.ok` or `!(smoke.ok)`. */
-const conditionStart = String.raw`(?:not |[!(])*[\w-]+\.[a-z]`;
-/** A logical operator before a quote or another condition, as in `'a' or 'b'` and `primary and smoke.ok`. */
-const secondCondition = new RegExp(String.raw`${logicalOperator}\s*(?:['"]|${conditionStart})`, 'i');
+/** 10% of 5 nodes are one. */
+export const concurrencyIn = (part: YamlPart | undefined, targetCount: number): number | undefined =>
+  limitOf(part, targetCount, 1);
 
-/** Whether the right-hand side of a comparison was probably not meant as one string. */
-const isLikelyMistake = (operand: string): boolean => {
-  const isOneQuotedString = /^(?:'[^']*'|"[^"]*")$/.test(operand);
-  if (isOneQuotedString) return false;
-  // If the user wrote `===`, the operand starts with the third `=`.
-  return operand.startsWith('=') || secondCondition.test(operand);
-};
-
-const invalidConditionText = (written: string): string =>
-  /[<=>]/.test(written)
-    ? `${forMessage(written)} must compare a step's result with a string, such as status.data.version != 2.4, or role.output == primary`
-    : `${forMessage(written)} must be a step name followed by one of ${conditionWords.join(', ')}, such as smoke.failed`;
+/** 10% of 5 nodes are none. */
+export const maxFailuresOf = (part: YamlPart | undefined, targetCount: number): number | undefined =>
+  limitOf(part, targetCount, 0);

@@ -60,6 +60,15 @@ test("the requester's values are checked inside a loop, and choose its nodes onl
   });
 });
 
+test("a loop's concurrency can be a percentage, which the requester chooses only from a list", () => {
+  const problemsWith = (type: string): string =>
+    proved(planText(`parameters: { batch: { type: ${type} } }`, `${webs}, concurrency: $batch`), {
+      subPlans: { one: subPlan(drain) },
+    }).problems;
+  expect(problemsWith(`"Enum['25%', '100%']"`)).toBe('');
+  expect(problemsWith('String')).toContain('could choose this freely');
+});
+
 test('an approval inside a loop guards only its iteration', () => {
   const { proof } = prove([webs, step('last', 'db1')], [drain, gate, step('update', '$node')]);
   expect(proof && proofLines(proof)).toEqual(
