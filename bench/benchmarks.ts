@@ -76,7 +76,7 @@ export const benchmarks: readonly Benchmark[] = [
   },
   {
     name: 'plan-check',
-    about: 'the CPU time of plan check for large plans, in this build and others ([BUILD…])',
+    about: 'the CPU time of plan check for large plans, in this build and others ([--rounds N] [BUILD…])',
     run: () => import('./plans/check.ts'),
   },
   {

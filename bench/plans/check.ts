@@ -1,12 +1,17 @@
-/** npm run bench -- plan-check [BUILD…]: the CPU time of `plan check --offline`, in this build and in other built copies, which take turns. */
+/** npm run bench -- plan-check [--rounds N] [BUILD…]: the CPU time of `plan check --offline`, in this build and in other built copies. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import process from 'node:process';
-import { callsMs, type Call } from '../workloads/command.ts';
+import { parseArgs } from 'node:util';
+import { childrenMs } from '../workloads/command.ts';
 
-const builds = ['.', ...process.argv.slice(2)];
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { rounds: { type: 'string', default: '3' } },
+});
+const builds = ['.', ...positionals];
 
 const nodesOf = (role: string, count: number): readonly string[] =>
   Array.from({ length: count }, (_, index) => `${role}${index}.example.com`);
@@ -35,25 +40,30 @@ const plans = {
   '500 steps, the same 20 nodes': planText(500, inTiers(20)),
 };
 
+/** A check that runs out of time is quick, but describes fewer failures. So the cell has both figures. */
+const measure = (build: string, file: string): string => {
+  const command = [resolve(build, 'dist/cli/futurestore.js'), 'plan', 'check', file, '--offline'];
+  const rounds = Number(values.rounds);
+  const beforeMs = childrenMs();
+  let described = Infinity;
+  for (let round = 0; round < rounds; round += 1) {
+    const { status, stdout, stderr } = spawnSync(process.execPath, command, {
+      encoding: 'utf8',
+      maxBuffer: Infinity,
+    });
+    if (status !== 0) throw new Error(`${command.join(' ')} failed: ${stderr}`);
+    described = Math.min(described, stdout.match(/^ {2}s\d+ .*the plan/gm)?.length ?? 0);
+  }
+  return `${((childrenMs() - beforeMs) / rounds).toFixed(0).padStart(8)} ms ${String(described).padStart(3)}`;
+};
+
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-bench-'));
 try {
   const file = join(directory, 'site.yaml');
-  const argumentsFor = (build: string): readonly string[] => [
-    resolve(build, 'dist/cli/futurestore.js'),
-    ...['plan', 'check', file, '--offline'],
-  ];
   console.log(`Node.js ${process.version}: CPU time and described steps in ${builds.join(', ')}`);
   for (const [name, text] of Object.entries(plans)) {
     writeFileSync(file, text);
-    const calls = builds.map((build): [string, Call] => [build, [process.execPath, argumentsFor(build)]]);
-    const times = callsMs({ quick: true }, Object.fromEntries(calls), 3);
-    // A check that runs out of time is quick, but describes fewer failures.
-    const cells = builds.map((build) => {
-      const { stdout } = spawnSync(process.execPath, argumentsFor(build), { encoding: 'utf8' });
-      const described = stdout.match(/^ {2}s\d+ .*the plan/gm)?.length ?? 0;
-      return `${(times[build] ?? 0).toFixed(0).padStart(8)} ms ${String(described).padStart(3)}`;
-    });
-    console.log(name.padEnd(34) + cells.join(''));
+    console.log(name.padEnd(34) + builds.map((build) => measure(build, file)).join(''));
   }
 } finally {
   rmSync(directory, { recursive: true });

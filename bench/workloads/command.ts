@@ -18,7 +18,7 @@ const key = 'nodes/web1/out/command';
 const extraAuthorities = 'NODE_EXTRA_CA_CERTS';
 
 /** The processor time of all ended children, in ticks of 10 ms. */
-const childrenMs = (): number => {
+export const childrenMs = (): number => {
   const [, fields = ''] = readFileSync('/proc/self/stat', 'latin1').split(') ');
   const [user = 0, system = 0] = fields.split(' ').slice(13, 15).map(Number);
   return (user + system) * 10;
@@ -44,8 +44,8 @@ const onceMs = ([program, args, variables]: Call): number => {
 export const callsMs = <Name extends string>(
   { quick }: Pick<Conditions, 'quick'>,
   calls: Record<Name, Call>,
-  turns = quick ? 10 : 30,
 ): Record<Name, number> => {
+  const turns = quick ? 10 : 30;
   const means: Record<string, number> = {};
   // The first call fills the caches.
   for (const call of Object.values<Call>(calls)) onceMs(call);

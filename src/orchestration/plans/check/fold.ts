@@ -42,15 +42,17 @@ export const foldedPlan = (plan: Plan, catalogs: KnownValues): FoldedPlan => {
   };
 };
 
-/** Enough targets to fail a step while its slots are in use, and to leave more unstarted than a later step tolerates. */
+/** Enough targets to fail a step while its slots are in use, and then to fail a step that runs only after that failure. */
 const targetsToExceedLimits = (steps: readonly Step[]): number => {
   const limits = steps.map(limitsOf);
   const largest = (numbers: readonly number[]): number => Math.max(0, ...numbers.filter(Number.isFinite));
-  const tolerated = largest(limits.map(({ failuresMaxToSucceed }) => failuresMaxToSucceed));
+  const tolerated = limits.map(({ failuresMaxToSucceed }) => failuresMaxToSucceed);
+  const firstCondition = steps.findIndex(({ when }) => when.length > 0);
+  const toleratedAfterFailure = firstCondition < 0 ? [] : tolerated.slice(firstCondition);
   const atOnce = largest(
     limits.filter((one) => one.failuresMaxToContinue < Infinity).map((one) => one.atOnce),
   );
-  return 2 * (tolerated + 1) + Math.max(atOnce, 1);
+  return largest(tolerated) + 1 + largest(toleratedAfterFailure) + 1 + Math.max(atOnce, 1);
 };
 
 /**

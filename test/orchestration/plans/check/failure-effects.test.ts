@@ -307,7 +307,7 @@ test('an ordinary plan for 500 nodes takes few rounds on few nodes', () => {
   let rounds = 0;
   const { steps } = runPreview({ plan, noop: false, skip: [] }, () => (rounds += 1));
   expect(steps.filter(({ ifFails }) => ifFails?.endsWith('the plan fails') !== true)).toEqual([]);
-  expect(trimmedPlan(plan, new Map(), new Map()).plan.steps[4]?.targets.length).toBeLessThan(120);
+  expect(trimmedPlan(plan, new Map(), new Map()).plan.steps[4]?.targets.length).toBeLessThan(100);
 });
 
 test('failures that are spread over tiers can be tolerated by the step of each', () => {
