@@ -95,6 +95,9 @@ export const requestParameters = (
 /** Unlike `@example.com` or `@scope/package`, this is hardly meant as a string: `/`, `./`, `../`, `~/` or a drive. */
 const explicitPath = /^(?:\.{0,2}|~|[a-z]:)[/\\]/i;
 
+/** Ends lines with LF, and drops empty lines after a single one, such as a password. */
+const withPlainLines = (text: string): string => text.replaceAll(/\r\n?/g, '\n').replace(/^(.*)\n\s*$/, '$1');
+
 const valueOfFile = (
   environment: CommandEnvironment,
   name: string,
@@ -103,7 +106,7 @@ const valueOfFile = (
 ): string => {
   // The compiler reads it, as a list of nodes.
   if (selectors?.has(name) === true) return `@${path}`;
-  if (namesFile(environment, path)) return valueInFile(environment, name, path).replaceAll(/\r\n?/g, '\n');
+  if (namesFile(environment, path)) return valueInFile(environment, name, path, withPlainLines);
   const advice = 'for a string that starts with @, use --params';
   const isSensitive = parameters.some((one) => one.name === name && /\bSensitive\b/.test(one.type));
   if (isSensitive || explicitPath.test(path))

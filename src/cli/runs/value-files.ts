@@ -20,7 +20,12 @@ export const namesFile = ({ workingDirectory }: CommandEnvironment, path: string
 };
 
 /** The text of a file that exists, without a byte-order mark and the last line ending. Nobody should send a file unawares, so it is named. */
-export const valueInFile = (environment: CommandEnvironment, name: string, path: string): string => {
+export const valueInFile = (
+  environment: CommandEnvironment,
+  name: string,
+  path: string,
+  tidy = (text: string): string => text,
+): string => {
   let bytes: Uint8Array;
   try {
     bytes = readFileSync(resolve(environment.workingDirectory, path));
@@ -29,6 +34,8 @@ export const valueInFile = (environment: CommandEnvironment, name: string, path:
   }
   const text = decodeText(bytes);
   if (text === undefined) throw new UsageError(`${path}, the file for ${name}, ${encodingProblem(bytes)}`);
-  warningPrinter(environment)(`read ${name} from the file ${path}`);
-  return text.replace(/(?:\r\n?|\n)$/, '');
+  const value = tidy(text).replace(/(?:\r\n?|\n)$/, '');
+  const note = /\s$/.test(value) ? ', with the space or empty line at its end' : '';
+  warningPrinter(environment)(`read ${name} from the file ${path}${note}`);
+  return value;
 };

@@ -57,6 +57,17 @@ describe.each([plan, task])('%s', (...command) => {
   });
 });
 
+test('a plan drops empty lines after a single one, and other white space at the end is mentioned', async () => {
+  write('word.txt', 'secret\r\n \r\n\r\n');
+  expect((await sent(...plan, 'word=@word.txt')).word).toBe('secret');
+  write('word.txt', 'a\nb\n\n');
+  const { word, stderr } = await sent(...plan, 'word=@word.txt');
+  expect([word, stderr]).toEqual([
+    'a\nb\n',
+    expect.stringContaining('with the space or empty line at its end'),
+  ]);
+});
+
 test('a plan gets the lines of a Windows file with LF, and a task as they are', async () => {
   write('word.txt', 'a\r\nb\r\n');
   expect((await sent(...plan, 'word=@word.txt')).word).toBe('a\nb');
