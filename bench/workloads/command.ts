@@ -18,7 +18,7 @@ const key = 'nodes/web1/out/command';
 const extraAuthorities = 'NODE_EXTRA_CA_CERTS';
 
 /** The processor time of all ended children, in ticks of 10 ms. */
-const childrenMs = (): number => {
+export const childrenMs = (): number => {
   const [, fields = ''] = readFileSync('/proc/self/stat', 'latin1').split(') ');
   const [user = 0, system = 0] = fields.split(' ').slice(13, 15).map(Number);
   return (user + system) * 10;

@@ -163,7 +163,7 @@ export { planNet } from './drawing/plan-net.ts';
 export type { PlanNet } from './drawing/net-builder.ts';
 export { readCatalog } from './check/catalog-values.ts';
 export type { CatalogValues, ReadCatalog } from './check/catalog-values.ts';
-export { failureEffects, soundnessOfPlan, uncheckedText } from './check/soundness.ts';
+export { failureEffects, soundnessOfPlan, uncheckedText, untriedText } from './check/soundness.ts';
 export type { PlanSoundness } from './check/soundness.ts';
 export { stepsBlockableByKeptTurns } from './check/turns.ts';
 export type { KnownValues } from './check/values.ts';
@@ -177,7 +177,7 @@ export { nodeRecordsByName, signedKeywordsProblem, unfitNodesProblem } from './n
 export { provePlan, type PlanProof } from './proof/prove.ts';
 export { proofLines } from './proof/report.ts';
 export { withEnforcedApprovals } from './proof/controls.ts';
-export { newerKeywords, newerKeywordsIn } from './published/newer-keywords.ts';
+export { keywordMissedIn, newerKeywords, newerKeywordsIn } from './published/newer-keywords.ts';
 export * from './published/signed-plan.ts';
 export { readSignedPlan, readSignedText, signedPlanBytesMax } from './records/signed-plans.ts';
 export { noScripts, storedSources, type PlanHolder } from './published/stored-sources.ts';
