@@ -1,7 +1,6 @@
 /**
- * The basic rules of a plan, each defined once: what a step needs from earlier
- * steps, whether it takes part, when its targets start, and its outcome. The engine (`run-state.ts`), `plan check` and the Petri
- * net drawing all call these functions.
+ * The basic rules of a plan, each defined once: what a step needs from earlier steps, whether it takes part, when its targets start, and
+ * its outcome. The engine (`run-state.ts`), `plan check` and the Petri net drawing all call these functions.
  *
  * A run's window is the period in which its targets may start. A step's turn is a cluster-wide semaphore that each target must hold.
  *
