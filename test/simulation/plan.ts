@@ -304,6 +304,8 @@ export interface FleetPlan {
   readonly hasRequests?: boolean;
   /** The nodes run Puppet, and are rerun when their inputs change. */
   readonly hasReruns?: boolean;
+  /** Several people start the same plan. */
+  readonly hasSecondRuns?: boolean;
 }
 
 /** A sequence of faults on servers (themes.ts). */

@@ -95,10 +95,12 @@ export const stepStatus = ({ status, asks, targets }: Omit<StepView, 'name'>): s
 };
 
 /** A step's progress: its targets counted by status, and the step's own reason if it is waiting or has no targets. */
-export const stepDetail = ({ name, targets, status, reason, asks }: StepView, run: string): string => {
+export const stepDetail = (step: StepView, run: string): string => {
+  const { name, targets, status, reason, asks, waitsForRun } = step;
   if (asks !== undefined)
     return `${escapeForTerminal(asks)} To approve: futurestore plan approve ${escapeForTerminal(run)} ${escapeForTerminal(name)} (or plan refuse)`;
   const counts = countsText(targets.map((target) => target.status));
-  const why = targets.length === 0 || status === 'waiting' ? escapeForTerminal(reason ?? '') : '';
+  const isWaiting = status === 'waiting' || waitsForRun !== undefined;
+  const why = targets.length === 0 || isWaiting ? escapeForTerminal(reason ?? '') : '';
   return [counts, why].filter((part) => part !== '').join('; ');
 };

@@ -32,7 +32,8 @@ const stepLine = (step: StepView, run: string): string => {
 
 const isStepWorthPrinting = (before: StepView | undefined, step: StepView): boolean => {
   const hasNewApprovalRequest = step.asks !== before?.asks && step.asks !== undefined;
-  if (hasNewApprovalRequest) return true;
+  const waitsForNewRun = step.waitsForRun !== before?.waitsForRun && step.waitsForRun !== undefined;
+  if (hasNewApprovalRequest || waitsForNewRun) return true;
   const hasNewStatus = before?.status !== step.status;
   const hasNewReason = before?.reason !== step.reason;
   if (step.targets.length === 0) return (hasNewStatus || hasNewReason) && step.status !== 'waiting';

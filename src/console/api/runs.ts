@@ -51,6 +51,7 @@ export const runSchema = v.object({
       ),
       iteration,
       asks: v.optional(described(text, 'The question, while the step waits for approval.')),
+      waitsForRun: v.optional(described(text, 'The run of the same plan whose rollout the step waits for.')),
       targets: v.array(
         v.object({
           node: text,

@@ -2,6 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ActiveRun, type DecisionInput } from '../../../src/orchestration/orchestrator/runs/active-run.ts';
 import { suspend } from '../../../src/orchestration/orchestrator/runtime/coroutines.ts';
+import { RivalRuns } from '../../../src/orchestration/orchestrator/runs/rival-runs.ts';
 import { Driver } from '../../../src/orchestration/orchestrator/runtime/driver.ts';
 import type { WriteOutcome } from '../../../src/orchestration/orchestrator/runtime/write-outcome.ts';
 import {
@@ -71,6 +72,7 @@ beforeEach(() => {
     markClockStale: () => undefined,
     isPausing: () => false,
     turns: new TurnQueues(),
+    rivals: new RivalRuns({ all: () => [run], isCompleteFor: () => true }),
     logger: silentLogger,
   });
   change(planRunKey('release', 'r1'), writePlanRun(runOf(planOf(stepOf('web', { targets: ['web1'] })))));

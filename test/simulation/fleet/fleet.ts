@@ -1,5 +1,6 @@
 /** Nodes with real relays, and the people who run plans on them. */
 import type { Command } from '../../../src/store/state/index.ts';
+import { SecondRunChecks } from '../checks/second-run-checks.ts';
 import { WorkChecks, type AppliedChanges } from '../checks/work-checks.ts';
 import type { FleetPlan } from '../plan.ts';
 import type { TurnTakers } from '../turn-takers.ts';
@@ -12,6 +13,7 @@ import { Producers } from './producers.ts';
 import { PuppetSite } from './puppet-site.ts';
 import { RequestedRuns } from './requested-runs.ts';
 import { ScheduledRuns } from './scheduled-runs.ts';
+import { SecondRuns } from './second-runs.ts';
 import { Watcher } from './watcher.ts';
 import type { WorkObserver } from './work.ts';
 
@@ -26,6 +28,8 @@ export class Fleet {
   readonly #puppetSite: PuppetSite | undefined;
   readonly #requestedRuns: RequestedRuns | undefined;
   readonly #scheduledRuns: ScheduledRuns | undefined;
+  readonly #secondRuns: SecondRuns | undefined;
+  readonly #secondRunChecks: SecondRunChecks | undefined;
 
   /** Starts all of them. */
   constructor(world: NodeFaultWorld, plan: FleetPlan, turns: TurnTakers) {
@@ -33,11 +37,13 @@ export class Fleet {
     const observer: WorkObserver = {
       started: (work) => {
         this.#checks.started(work);
+        this.#secondRunChecks?.started(work);
         watcher?.started(work);
         this.#puppetSite?.puppet.started(work);
       },
       finished: (work) => {
         this.#checks.finished(work);
+        this.#secondRunChecks?.finished(work);
         this.#puppetSite?.puppet.finished(work);
       },
     };
@@ -56,6 +62,8 @@ export class Fleet {
     this.#controlledRuns = hasControls ? new ControlledRuns(world, names[0] ?? '') : undefined;
     this.#requestedRuns = plan.hasRequests === true ? new RequestedRuns(world, names) : undefined;
     this.#requestedRuns?.start();
+    this.#secondRuns = plan.hasSecondRuns === true ? new SecondRuns(world, names) : undefined;
+    this.#secondRunChecks = this.#secondRuns && new SecondRunChecks(world);
     const arePlansRunning = (): boolean => this.#unrestOfPlans !== undefined;
     this.#puppetSite = plan.hasReruns === true ? new PuppetSite(world, nodes, arePlansRunning) : undefined;
     this.plannedRuns = new PlannedRuns(world, names);
@@ -70,6 +78,7 @@ export class Fleet {
     for (const change of entry.changes) {
       for (const producers of this.#producers) producers.applied(change);
       this.#puppetSite?.puppet.applied(change);
+      this.#secondRunChecks?.applied(change);
       if (change.kind !== 'future' || change.future.state !== 'pending') continue;
       const claiming = /^nodes\/([^/]+)\/orders\/[^~]+\/result$/.exec(change.key)?.[1];
       if (claiming !== undefined) this.#faults.claimed(claiming);
@@ -85,6 +94,7 @@ export class Fleet {
     this.#scheduledRuns?.rest();
     this.#controlledRuns?.rest();
     this.#requestedRuns?.rest();
+    this.#secondRuns?.rest();
     this.#puppetSite?.rest();
     for (const programs of [...this.#ordinaryRuns, ...this.#producers]) programs.quiet = true;
   }
@@ -112,6 +122,7 @@ export class Fleet {
       this.plannedRuns.unrest ??
       this.#scheduledRuns?.unrest ??
       this.#controlledRuns?.unrest ??
+      this.#secondRuns?.unrest ??
       this.#requestedRuns?.unrest
     );
   }

@@ -12,6 +12,7 @@ interface Theme {
   readonly workload: Workload | ScriptedRun;
   readonly sessionGraceMs?: number;
   readonly hasSchedule?: boolean;
+  readonly hasSecondRuns?: true;
   /** How long the faults of nodes continue after those of the servers. */
   readonly aloneMs: number;
   readonly serverFaults?: readonly Fault[];
@@ -215,6 +216,14 @@ const interruptedLoops = (random: Random): Theme => ({
   })),
 });
 
+/** The same faults, while several people start one plan. */
+const secondRuns = (random: Random): Theme => ({
+  ...interruptedLoops(random),
+  workload: { atMs: startMs, steps: [{ name: 'all', command: safeCommand }] },
+  hasSchedule: false,
+  hasSecondRuns: true,
+});
+
 const themes = {
   'missed-turns': missedTurns,
   'queued-writes': queuedWrites,
@@ -231,6 +240,7 @@ const themes = {
   'forgotten-orders': forgottenOrders,
   'late-claims': lateClaims,
   'interrupted-loops': interruptedLoops,
+  'second-runs': secondRuns,
 } satisfies Record<string, (random: Random) => Theme>;
 
 export type FleetTheme = keyof typeof themes;
@@ -246,6 +256,7 @@ const shares: readonly (readonly [share: number, themes: readonly FleetTheme[]])
   [0.02, ['forgotten-orders']],
   [0.02, ['late-claims']],
   [0.05, ['interrupted-loops']],
+  [0.05, ['second-runs']],
 ];
 
 /** Undefined for most seeds. */
@@ -271,6 +282,7 @@ export const withTheme = (drawn: Plan, name: FleetTheme): Plan => {
     workload,
     isWatched: false,
     hasSchedule: theme.hasSchedule === true,
+    ...(theme.hasSecondRuns && { hasSecondRuns: true }),
   };
   const endsMs = serverFaults.map((fault) => fault.atMs + ('downMs' in fault ? fault.downMs : 0));
   const durationMs = Math.max(healedMs, ...endsMs);

@@ -18,6 +18,7 @@ import { readerMutations } from './modules/readers.ts';
 import { relayMutations } from './modules/relay.ts';
 import { requestMutations } from './modules/requests.ts';
 import { rerunMutations } from './modules/reruns.ts';
+import { secondRunMutations } from './modules/second-runs.ts';
 import { serverMutations } from './modules/server.ts';
 import { sessionMutations } from './modules/sessions.ts';
 import { diskMutations } from './modules/disk.ts';
@@ -41,6 +42,7 @@ export const mutations: readonly Mutation[] = [
   ...orchestrationMutations,
   ...loopMutations,
   ...approvalMutations,
+  ...secondRunMutations,
   ...relayMutations,
   ...requestMutations,
   ...rerunMutations,

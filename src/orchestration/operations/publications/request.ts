@@ -23,6 +23,7 @@ import type { Parameters, PlanRequest, RequestAnswer, RunPreview } from '../../p
 import { ownPrincipal, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { checkPositive, InvalidPlanError, OrchestrationError } from '../errors.ts';
+import { warnOfRunsBeside } from '../runs/other-runs.ts';
 import type { StartedRun } from '../runs/start.ts';
 import { checkPublishedName } from './known-publications.ts';
 
@@ -251,7 +252,9 @@ export const startPublished = async (
     Object.entries(unsorted).toSorted(([one], [other]) => (one < other ? -1 : 1)),
   );
   const request = { kind: 'start', parameters, noop, ...(windowMs !== undefined && { windowMs }) } as const;
-  return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));
+  const started = requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));
+  await warnOfRunsBeside(context, started);
+  return started;
 };
 
 /** What `startPublished` would do now. It throws the same refusals, and starts nothing. */

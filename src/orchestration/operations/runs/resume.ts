@@ -18,6 +18,7 @@ import { knownNodes } from '../nodes/known-nodes.ts';
 import { requestedRun, sendRequest } from '../publications/request.ts';
 import type { RunAddress } from './followed-run.ts';
 import { readNewerRunsWarning } from './newer-runs.ts';
+import { warnOfOtherRuns } from './other-runs.ts';
 import { remainingSteps } from './remaining-steps.ts';
 import { launchRun } from './start.ts';
 import type { StartedRun } from './start.ts';
@@ -103,6 +104,7 @@ export const resumeRun = async (
   if (warning !== undefined) warn(context, warning);
   // Only the servers can start a run of a published plan, so they are asked to resume it.
   if (earlierRun.publication !== undefined) {
+    await warnOfOtherRuns(context, newRun);
     await confirm?.(preview);
     const request = { kind: 'resume', run, ...(windowMs !== undefined && { windowMs }) } as const;
     return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));

@@ -32,6 +32,7 @@ import { preparePlan } from '../plans/compile.ts';
 import type { PlanRequest } from '../plans/compile.ts';
 import { withPayloads } from '../work/sent-work.ts';
 import type { RunAddress } from './followed-run.ts';
+import { warnOfOtherRuns } from './other-runs.ts';
 
 export interface StartedRun extends RunAddress {
   /** The run's name for display. */
@@ -112,6 +113,7 @@ export const launchRun = async (
   if (windowMs !== undefined) checkPositive('windowMs', windowMs);
   refuseUnknownResults(planned);
   refuseUnfitNodes(planned.plan, known);
+  await warnOfOtherRuns(context, planned);
   // Confirm before reading any local file: when another user's run is repeated, that user has chosen the paths.
   await beforeStart?.();
   const { run, localEnds } = await prepareAttachedSteps(context, planned, options);

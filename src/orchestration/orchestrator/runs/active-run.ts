@@ -33,6 +33,7 @@ import type { JobContext } from '../runtime/job.ts';
 import { actorOf, missingRight } from '../runtime/rights.ts';
 import { packageDeletions } from './package-deletions.ts';
 import { questionWrites, rerunWaitWrites } from './question-writes.ts';
+import type { RivalRuns } from './rival-runs.ts';
 import { isSettled } from './run-index.ts';
 import { runsInAnyQueue } from './run-turns.ts';
 import { RunWriter, type RunWriterContext } from './run-writer.ts';
@@ -47,6 +48,7 @@ import {
 export interface RunContext extends RunWriterContext, Pick<JobContext, 'driver' | 'policies'> {
   /** The queues of the turns: cluster-wide semaphores for which targets wait. */
   readonly turns: TurnQueues;
+  readonly rivals: RivalRuns;
   /** Returns the reason if the limits refuse another run with this many targets. `producer` is the user who started it. */
   readonly limitRefusal: (producer: string, targets: number) => string | undefined;
   /** Waits for the job's next round of decisions. */
@@ -82,6 +84,7 @@ const cannotRun = (problem: string): PlanResult => ({
 
 export class ActiveRun {
   readonly records = new RunRecords();
+  changeCount = 0;
   readonly #context: RunContext;
   readonly #writer: RunWriter;
   /** An error from parsing one of the run's futures. The next `decide` fails the run with it. */
@@ -137,6 +140,10 @@ export class ActiveRun {
    */
   observeRevision(revision: number): void {
     this.#observedRevision = Math.max(this.#observedRevision, revision);
+    this.wake();
+  }
+
+  wake(): void {
     this.#hasChangedSinceDecision = true;
     this.#changes.notify();
   }
@@ -149,6 +156,7 @@ export class ActiveRun {
       this.#readError = error;
     }
     this.#workLeft = undefined;
+    this.changeCount += 1;
     this.observeRevision(revision);
   }
 
@@ -177,6 +185,7 @@ export class ActiveRun {
   }
 
   decide(input: DecisionInput): RunDecision {
+    this.#context.rivals.forget(this);
     // The run's own future holds the compiled plan.
     const { run: runFuture, duplicateRuns } = this.records;
     if (runFuture === undefined) return { writes: [], isLast: true };
@@ -222,7 +231,9 @@ export class ActiveRun {
       if (overLimit !== undefined) return failure(`the run was refused: ${overLimit}`);
     }
 
-    const decision = this.#askEngine(facts, input);
+    const { decision, writes: rivalWrites } = this.#context.rivals.decide(this, facts, input.nowMs, (waitsForRun) =>
+      this.#askEngine({ ...facts, waitsForRun }, input),
+    );
     if (this.#continuesAfter(decision)) {
       const denial = this.#checkPermissionsOnce(runFuture, facts);
       if (denial !== undefined) return failure(denial);
@@ -231,6 +242,7 @@ export class ActiveRun {
       writes: [
         ...this.#questionWrites(facts, decision),
         ...rerunWaitWrites(this.records, facts, decision),
+        ...rivalWrites,
         ...decisionWrites(runFuture, facts, decision),
       ],
       waitMs: Math.max(1, (decision.wakeAtMs ?? Infinity) - input.nowMs),

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import type { Change, Future } from '../../../protocol/index.ts';
-import { runRecordsPattern } from '../../../protocol/keys/index.ts';
+import { parsePlanKey, runRecordsPattern } from '../../../protocol/keys/index.ts';
 import { parseTurnKey, turnPatterns } from '../../../protocol/waiting/index.ts';
 import {
   ordersOfRunPattern,
@@ -66,6 +66,7 @@ export class RunLoader {
   /** The subscription has reported all changes up to this revision. */
   #subscriptionRevision = 0;
   #takeoverRevision = 0;
+  #hasSurveyed = false;
 
   constructor(options: RunLoaderOptions) {
     this.#options = options;
@@ -90,6 +91,13 @@ export class RunLoader {
     const notLoadedYet = [...this.#idsToLoad];
     if (this.#loading !== undefined) notLoadedYet.push(this.#loading.id);
     return !notLoadedYet.some((id) => this.index.get(id)?.isInProgress === true);
+  }
+
+  /** Whether `runs` has every run of the plan that is in progress or has open orders. */
+  hasAllRunsOf(plan: string): boolean {
+    const isOfPlan = (id: string | undefined): boolean =>
+      id !== undefined && parsePlanKey(this.index.get(id)?.records.run?.key ?? '')?.plan === plan;
+    return this.#hasSurveyed && !isOfPlan(this.#loading?.id) && ![...this.#idsToLoad].some(isOfPlan);
   }
 
   /** Whether the run is in memory, or will be. */
@@ -202,6 +210,7 @@ export class RunLoader {
   *surveyFinishedRuns(): Coroutine {
     const idsToCleanUp = yield* this.index.measureStoredRuns(this.#options.store, this.#takeoverRevision);
     for (const id of idsToCleanUp) this.enqueue(id);
+    this.#hasSurveyed = true;
     this.continueLoading();
   }
 

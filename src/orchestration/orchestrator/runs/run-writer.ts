@@ -3,11 +3,10 @@
  * run, given the run's futures (`records`).
  *
  * Each write has a kind: `orders` issues orders, `order_results` cancels them or times them out, `turn` ends the use of a turn, `result`
- * finishes the run, `duplicate` fails another run with the same id, and `notice` announces an approval step. Writes have the permissions of
- * the user who started the run, so any of them can be refused.
+ * finishes the run, `duplicate` fails another run with the same id, `fence` stops a rival, and `notice` announces a wait.
+ * Writes have the permissions of the user who started the run, so any of them can be refused.
  */
-import { limits } from '../../../protocol/index.ts';
-import type { Future, Operation, Preconditions, WriteResult } from '../../../protocol/index.ts';
+import type { Future, Operation, WriteResult } from '../../../protocol/index.ts';
 import {
   failedResult,
   orchestratorName,
@@ -22,16 +21,12 @@ import type { StoreClient } from '../runtime/store-client.ts';
 import type { FailedWrite } from '../runtime/write-outcome.ts';
 import { writeAsNodes } from './node-writes.ts';
 import { isSettled } from './run-index.ts';
-import { cancelOpenOrders, resultWrite, type RunWrite } from './run-writes.ts';
+import { cancelOpenOrders, resultGuard, resultWrite, unchangedSince, type RunWrite } from './run-writes.ts';
 
 /** The delay of the next decision after a conflict or a transient failure. */
 const retryMs = 500;
 /** The delay after a refusal. A retry can succeed if the policies have changed. */
 const retryRefusedMs = 60_000;
-/** The run's pending result gets a deadline this long after the run's timeout, in case no orchestrator ever finishes the run. */
-const abandonedAfterMs = 24 * 3600 * 1000;
-/** Stands for the revision of a key that does not exist. */
-const absentRevision = 0;
 
 export interface RunWriterContext extends Pick<JobContext, 'logger'> {
   readonly store: Pick<StoreClient, 'get' | 'write'>;
@@ -43,8 +38,8 @@ export class RunWriter {
   readonly #context: RunWriterContext;
   readonly #records: RunRecords;
   #writtenRevision = 0;
-  /** The revision that the run's pending result must still have. */
-  #expectedResultRevision = absentRevision;
+  /** The revision that the run's pending result must still have. Undefined if it must be absent. */
+  #expectedResultRevision: number | undefined;
   #mayWriteNotices = true;
   #wasBlocked = false;
 
@@ -71,7 +66,7 @@ export class RunWriter {
     const writes = decided.filter(({ kind }) => kind !== 'notice' || this.#mayWriteNotices);
     if (writes.length === 0) return undefined;
     const { result } = this.#records;
-    this.#expectedResultRevision = result?.revision ?? absentRevision;
+    this.#expectedResultRevision = result?.revision;
     const hasRunFinishedSince = (): boolean =>
       this.#records.result !== result && isSettled(this.#records.result);
     // The writes get outdated, so they are used only until the job's pause ends and a new decision can replace them.
@@ -82,9 +77,11 @@ export class RunWriter {
   *#sendWhile(writes: readonly RunWrite[], shouldContinue: () => boolean): Coroutine<number> {
     let delayMs = 0;
     for (const [index, write] of writes.entries()) {
-      if (index > 0 && !shouldContinue()) return 0;
+      // A fence serves only the writes behind it, and a new decision would repeat it.
+      if (index > 0 && writes[index - 1]?.kind !== 'fence' && !shouldContinue()) return 0;
       const outcome = yield* this.#write(write);
-      if (outcome === undefined) continue;
+      if (outcome === undefined || (write.kind === 'fence' && outcome.kind === 'refused'))
+        continue;
       if (write.kind === 'order_results' && outcome.failure.code === 'PERMISSION_DENIED') {
         yield* this.#stopOrdersAsNodes(write);
         delayMs = retryRefusedMs;
@@ -129,29 +126,21 @@ export class RunWriter {
    */
   #guardedOperations(run: Future, { kind, operations }: RunWrite): readonly Operation[] {
     if (kind !== 'orders' && kind !== 'result') return operations;
-    const preconditions: Preconditions =
-      this.#expectedResultRevision === absentRevision
-        ? { ifAbsent: true }
-        : { ifRevision: this.#expectedResultRevision };
-    if (kind === 'result') return operations.map((operation) => ({ ...operation, preconditions }));
+    const revision = this.#expectedResultRevision;
+    if (kind === 'result')
+      return operations.map((operation) => ({ ...operation, preconditions: unchangedSince(revision) }));
     // A precondition applies only to its operation's own key. Orders therefore get an extra operation, which redeclares the result.
-    const timeoutMs = this.#records.plan?.timeoutMs ?? 0;
-    const guard: Operation = {
-      kind: 'declare',
-      key: resultKeyOfRun(run.key),
-      preconditions,
-      renew: false,
-      deadlineMs: Math.min(timeoutMs + abandonedAfterMs, limits.durationMsMax),
-      tied: false,
-    };
+    const guard = resultGuard(resultKeyOfRun(run.key), revision, this.#records.plan?.timeoutMs ?? 0);
     return [guard, ...operations];
   }
 
   #recordRevisions({ kind }: RunWrite, { results }: WriteResult): void {
+    // A fence changes another run's key, whose revision this run never observes.
+    if (kind === 'fence') return;
     for (const { unchanged, revision } of results)
       if (!unchanged) this.#writtenRevision = Math.max(this.#writtenRevision, revision);
     // The first operation was the guard, which redeclared the run's result.
-    if (kind === 'orders') this.#expectedResultRevision = results[0]?.revision ?? absentRevision;
+    if (kind === 'orders') this.#expectedResultRevision = results[0]?.revision;
   }
 
   /** The run's user has lost permission. The orders must still stop, so their results are written with their nodes' permissions. */

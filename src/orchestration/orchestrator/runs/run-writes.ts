@@ -7,7 +7,7 @@
  * A turn is a permit that only a limited number of nodes can hold at once. A step can require one for each of its targets.
  */
 import assert from 'node:assert/strict';
-import { resolveTo, type Future, type Operation, type Preconditions } from '../../../protocol/index.ts';
+import { limits, resolveTo, type Future, type Operation, type Preconditions } from '../../../protocol/index.ts';
 import {
   orderContentType,
   orderResultKey,
@@ -35,7 +35,9 @@ export interface RunWrite {
     | 'result'
     /** Fails another plan's run with the same id. */
     | 'duplicate'
-    /** Announces that a step waits for approval, if it has no rule about who approves. The step works even if this write is refused. */
+    /** Makes a rival decide again before it issues orders (`rival-runs.ts`). */
+    | 'fence'
+    /** Announces a wait for another run, or for an approval without a rule about who approves. The run works even if this is refused. */
     | 'notice';
   readonly operations: readonly Operation[];
   /** Whose permissions the write has. By default, those of the user who started the run. */
@@ -47,6 +49,23 @@ const resolve = (key: string, value: Uint8Array, preconditions: Preconditions = 
 
 const batched = (kind: RunWrite['kind'], all: readonly Operation[]): readonly RunWrite[] =>
   inBatches(all).map((operations) => ({ kind, operations }));
+
+/** The run's pending result gets a deadline this long after the run's timeout, in case no orchestrator ever finishes the run. */
+const abandonedAfterMs = 24 * 3600 * 1000;
+
+/** Requires a key to have this revision, or to be absent. */
+export const unchangedSince = (revision: number | undefined): Preconditions =>
+  revision === undefined ? { ifAbsent: true } : { ifRevision: revision };
+
+/** Redeclares a run's result, on condition that it is unchanged. That gives it a new revision. */
+export const resultGuard = (key: string, revision: number | undefined, timeoutMs: number): Operation => ({
+  kind: 'declare',
+  key,
+  preconditions: unchangedSince(revision),
+  renew: false,
+  deadlineMs: Math.min(timeoutMs + abandonedAfterMs, limits.durationMsMax),
+  tied: false,
+});
 
 export const decisionWrites = (run: Future, facts: RunFacts, decision: Decision): readonly RunWrite[] => {
   // The orchestrator cancels an order, or times it out, by writing its result.

@@ -26,6 +26,7 @@ import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
 import { actorOf, type Actor } from '../runtime/rights.ts';
 import { ActiveRun, type DecisionInput, type RunContext } from './active-run.ts';
 import { writeAsNodes } from './node-writes.ts';
+import { RivalRuns } from './rival-runs.ts';
 import { RunCleaner } from './run-cleaner.ts';
 import { RunClock } from './run-clock.ts';
 import { RunLoader } from './run-loader.ts';
@@ -63,6 +64,10 @@ export class RunsJob implements Job {
   readonly #loader: RunLoader;
   readonly #cleaner: RunCleaner;
   readonly #turns = new TurnQueues();
+  readonly #rivals = new RivalRuns({
+    all: () => this.#loader.runs.values(),
+    isCompleteFor: (plan) => this.#loader.hasAllRunsOf(plan),
+  });
   /** The runs that wait for the next round, and how to resume each. */
   readonly #dueRuns = new Map<ActiveRun, (input: DecisionInput) => void>();
   #isPausing = false;
@@ -74,6 +79,7 @@ export class RunsJob implements Job {
     const runContext: RunContext = {
       ...context,
       turns: this.#turns,
+      rivals: this.#rivals,
       limitRefusal: (producer, targets) => this.#limitRefusal(producer, targets),
       nextRound: (run) => this.#nextRound(run),
       markClockStale: () => this.#clock.markStale(),
@@ -149,6 +155,7 @@ export class RunsJob implements Job {
     for (const id of runsInAnyQueue(this.#turns)) this.#loader.enqueue(id);
     yield* this.#loader.drainQueue();
     yield* this.#loader.surveyFinishedRuns();
+    this.#rivals.wakeReleased(this.#clock.nowMs);
     yield* this.#cleaner.cleanPeriodically();
   }
 
@@ -184,6 +191,7 @@ export class RunsJob implements Job {
     // The time since which nodes have been able to reach this leader. They get time to reconnect before their orders time out.
     const reachableSinceMs = this.#clock.updateReachableSince(nowMs);
     for (const resume of due) resume({ nowMs, reachableSinceMs, offline });
+    this.#rivals.wakeReleased(nowMs);
   }
 
   #unload(id: string): void {

@@ -18,6 +18,7 @@ import { preparedRun } from './prepared-run.ts';
 import { rerunWaitChanges, type RerunWaitChange } from './rerun-waits.ts';
 import { interruptedResult, resultOf } from './result.ts';
 import type { UnclaimedOrder } from './rolling.ts';
+import { targetBehindRival } from './rollout-hold.ts';
 import { failsPlan, isBlockedByWindow } from './rules.ts';
 import { isInProgress, runStateAt, runStateOf } from './run-state.ts';
 import type { RunState, StepState } from './step-state.ts';
@@ -95,12 +96,18 @@ export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decis
   }
   if (isWindowClosed && !currentSteps.some(isInProgress)) return finishWith(resultAfterWindow(facts));
 
-  if (nowMs >= lastMomentOf(facts)) return finishWith(interruptedResult(state, 'timed_out', timeoutCause));
+  if (nowMs >= lastMomentOf(facts))
+    return finishWith(interruptedResult(state, 'timed_out', withAwaitedRun(timeoutCause, state)));
   const decision = advanceRun(facts, state, { nowMs, leaderSinceMs });
   return isTimedOut ? withOnlyCleanupsRunning(facts, decision, timeoutCause) : decision;
 };
 
 const finishWith = (result: PlanResult): Decision => ({ orders: [], ordersToEnd: [], turns: [], result });
+
+const withAwaitedRun = (cause: string, { currentSteps }: RunState): string => {
+  const held = currentSteps.map(targetBehindRival).find((target) => target !== undefined);
+  return held === undefined ? cause : `${cause}: it was ${held.reason ?? ''}`;
+};
 
 const isCutShortByItsWindow = (state: StepState): boolean =>
   state.reason === words.windowClosed ||
@@ -110,7 +117,7 @@ const wasStoppedFor = (cause: string, state: StepState): boolean =>
   [state, ...state.targets.list].some(({ reason }) => reason?.includes(cause));
 
 /** When the run ends, whatever is still in progress. */
-const lastMomentOf = ({ run, id, startedAtMs }: RunFacts): number =>
+export const lastMomentOf = ({ run, id, startedAtMs }: RunFacts): number =>
   startedAtMs + run.plan.timeoutMs + (preparedRun(run, id).hasCleanups ? cleanupTimeMs : 0);
 
 /** After the plan's timeout: ends all open orders, except those of cleanups. */

@@ -33,10 +33,12 @@ export interface RunFacts {
   readonly turns?: Pick<TurnQueues, 'get'>;
   /** The nodes whose relays are disconnected. Only the orchestrator sets it, for steps that limit how many nodes may be down at once. */
   readonly offline?: ReadonlySet<string> | undefined;
+  /** The run that must leave its rollout before this one's loops and limited steps start further nodes (`rollouts.ts`). */
+  readonly waitsForRun?: string | undefined;
 }
 
 /** The subset of the facts from which a run's state is derived. `plan check` synthesises these. */
-export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns' | 'offline' | 'questions'> {
+export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns' | 'offline' | 'questions' | 'waitsForRun'> {
   /** Set once the run's maintenance window, in which it may start work, has passed. */
   readonly window?: ClosedWindow | undefined;
   /** Set once the plan's timeout has passed, if the run continues for its cleanups. */

@@ -9,6 +9,7 @@ import { isOk } from '../orders/order.ts';
 import type { StateFacts } from './facts.ts';
 import { iterationState, idleSteps, type IterationState, type StatesOf } from './iteration-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
+import { stateBehindRival } from './rollout-hold.ts';
 import { admissionOf } from './rules.ts';
 import type { LoopProgress, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
@@ -115,6 +116,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
       if (admission.kind === 'never') blockedState = skippedState(admission.reason);
       else if (isTimedOut) blockedState = skippedState(words.planTimedOut(facts.run.plan.timeoutMs));
       else if (admission.kind === 'later') blockedState = waitingState(admission.reason);
+      else blockedState = stateBehindRival(facts, prepared, iteration.node);
     }
     if (blockedState === undefined) include(iteration, stateOf(iteration));
     else states[iteration.index] = blockedState;

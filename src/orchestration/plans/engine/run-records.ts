@@ -23,6 +23,8 @@ import { readPlanResult, readPlanRun } from '../records/plans.ts';
 import type { Approval, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';
 import { readRerunWait, type RerunWait } from './rerun-wait-record.ts';
+import { readAwaitedRun } from './rollout-wait-record.ts';
+import { rolloutsOf } from './rollouts.ts';
 import * as words from './words.ts';
 
 /** Reads the futures below `plans/PLAN/runs/RUN` and the run's orders. Undefined if the run is missing or unreadable. */
@@ -166,7 +168,23 @@ export class RunRecords {
       orders: this.#orders.facts,
       ...this.#approvalFacts(run, parsed.value),
       ...this.#rerunWaitFacts(run, parsed.value),
+      ...this.#rivalFacts(parsed.value),
     };
+  }
+
+  /** The facts that never change, without the cost of `facts`. */
+  get identity(): Pick<RunFacts, 'plan' | 'id' | 'run'> | undefined {
+    const { run, plan = '' } = this.#owningPlan ?? {};
+    const parsed = this.#readRun();
+    if (run === undefined || parsed?.ok !== true) return undefined;
+    return { plan, id: run.key.slice(run.key.lastIndexOf('/') + 1), run: parsed.value };
+  }
+
+  #rivalFacts(run: PlanRun): Pick<RunFacts, 'waitsForRun'> {
+    if (this.#owningPlan?.approvals.size === 0 || this.#parsedResult?.result !== undefined) return {};
+    const future = this.questionFutureOf(rolloutsOf(run).steps[0]?.name ?? '');
+    const waitsForRun = readAwaitedRun(future);
+    return waitsForRun === undefined ? {} : { waitsForRun };
   }
 
   #rerunWaitFacts(run: Future, { plan }: PlanRun): Pick<RunFacts, 'rerunWaits'> {

@@ -393,6 +393,9 @@ const targetsBeforeAdmission = (
   return { states, newTargets, withdrawn, running, failed };
 };
 
-/** Whether the step is in progress: a target is running, about to start or queued for its turn, or an approval or a wait is pending. */
+/** Whether the step is in progress: a target is running or kept from starting by a turn or a rival, or an approval or a wait is pending. */
 export const isInProgress = ({ targets, asks, awaitsReruns, outcome }: StepState): boolean =>
-  outcome === undefined && (asks !== undefined || awaitsReruns === true || targets.list.some(isActive));
+  outcome === undefined &&
+  (asks !== undefined ||
+    awaitsReruns === true ||
+    targets.list.some((target) => isActive(target) || target.waitsForRun !== undefined));

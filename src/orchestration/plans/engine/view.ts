@@ -5,6 +5,7 @@ import type { PlanResult, Step, StepResult } from '../plan.ts';
 import type { PlanView, StepView, TargetView } from '../runs/view.ts';
 import type { RunFacts } from './facts.ts';
 import { outcomeOfUnfinished, stepResult } from './result.ts';
+import { targetBehindRival } from './rollout-hold.ts';
 import { runStateAt } from './run-state.ts';
 import type { StepState } from './step-state.ts';
 import type { TargetState } from './target-state.ts';
@@ -48,12 +49,16 @@ const identityOf = (step: Step): Pick<StepView, 'name' | 'isLoop' | 'iteration'>
   return isLoop(step) ? { name, isLoop: true } : { name };
 };
 
+const rivalFields = (held: TargetState | undefined): Pick<StepView, 'reason' | 'waitsForRun'> =>
+  held?.waitsForRun === undefined ? {} : { reason: held.reason ?? '', waitsForRun: held.waitsForRun };
+
 /** `asks` is the prompt of an approval step that is waiting for an answer. */
 const liveStepView = ({ step, targets, hasStarted, outcome, reason, asks }: StepState): StepView => ({
   ...identityOf(step),
   status: outcome ?? (hasStarted ? 'working' : 'waiting'),
   ...(reason !== undefined && { reason }),
   ...(asks !== undefined && { asks }),
+  ...(step.iteration === undefined && rivalFields(targetBehindRival({ step, targets }))),
   targets: targets.list.map((target, index) => {
     const view = targetView(step.targets[index] ?? '', target, target.status, target.reason);
     return target.step === undefined ? view : { ...view, step: target.step };

@@ -119,6 +119,10 @@ export const windowClosedTooEarly = "the run's window closed before all nodes ha
 
 export const waitsForStepOnNode = (step: string): string => `waiting for step ${step} on this node`;
 export const waitsForStep = (step: string): string => `waiting for step ${step}`;
+/** Stands for a run's id while a leader has yet to find out which runs are rolling. */
+export const unknownRun = '';
+export const waitsForRun = (id: string): string =>
+  `waiting for ${id === unknownRun ? 'another run' : `run ${id}`}, which is rolling out this plan on the same nodes`;
 export const isAtStep = (step: string): string => `at step ${step}`;
 export const leftHalfWayAt = (step: string): string => `left half-way at step ${step}`;
 export const noLongerSelected = (comparison: string): string =>

@@ -1,0 +1,410 @@
+/** Several runs of one plan, with the real operations and orchestrator. */
+import { describe, expect, test } from 'vitest';
+import {
+  cancelRun,
+  publishPlans,
+  resumeRun,
+  runStatus,
+  startPlan,
+  startPublished,
+} from '../../../src/orchestration/operations/index.ts';
+import type { RunAddress } from '../../../src/orchestration/operations/index.ts';
+import {
+  approvalKey,
+  orderResultKey,
+  parsePlanOrOrderKey,
+  planOfWork,
+  planResultKey,
+  planRunKey,
+  writeOrderResult,
+  writePlanRun,
+} from '../../../src/orchestration/plans/index.ts';
+import { resolveOperation } from '../../store/server/support/server-cluster.ts';
+import { textOf } from './support/plan-cluster.ts';
+import { PublishingCluster, requesterPolicies } from './support/publishing.ts';
+
+const one = `parameters: { node: { type: String } }
+steps:
+  - { name: drain, command: drain, targets: $node }
+  - { name: enable, command: enable, targets: $node }`;
+const header = 'lockstep: true\nparameters: { nodes: { type: TargetSpec, default: "web*" } }\n';
+const loop = '{ name: web, plan: one, for_each: { node: $nodes } }';
+const limited = (name: string, more = ''): string =>
+  `{ name: ${name}, command: ${name}, targets: $nodes, concurrency: 1, wait_for_all: true${more} }`;
+const planOf = (...steps: readonly string[]): string => `${header}steps: [${steps.join(', ')}]`;
+
+/** Nodes start their orders, and finish them when the test says so. */
+class Site {
+  readonly cluster: PublishingCluster;
+  readonly #texts: Readonly<Record<string, string>>;
+
+  private constructor(cluster: PublishingCluster, texts: Readonly<Record<string, string>>) {
+    this.cluster = cluster;
+    this.#texts = texts;
+  }
+
+  static async begin(deploy: string, servers = 1): Promise<Site> {
+    const cluster = await PublishingCluster.begin({ servers });
+    cluster.plans.nodes.behave = () => 'works';
+    return new Site(cluster, { deploy, other: deploy, one });
+  }
+
+  get admin() {
+    return this.cluster.as('admin', this.#texts);
+  }
+
+  /** The warnings since the last call. */
+  takeWarnings(): readonly string[] {
+    return this.cluster.notices.splice(0).flatMap(({ kind, text }) => (kind === 'warning' ? text : []));
+  }
+
+  async start(request: Partial<Parameters<typeof startPlan>[1]> = {}): Promise<RunAddress> {
+    const { plan, run } = await this.cluster.act(startPlan(this.admin, { plan: 'deploy', ...request }));
+    await this.pass();
+    return { plan, run };
+  }
+
+  pass(ms = 1500): Promise<void> {
+    const { plans } = this.cluster;
+    const endMs = plans.servers.time.nowMs + ms;
+    return plans.until('time has passed', () => plans.servers.time.nowMs >= endMs, 2 * ms);
+  }
+
+  #openOrders({ run }: RunAddress): readonly string[] {
+    const { futures } = this.cluster.plans.nodes;
+    return [...futures.keys()].filter((key) => {
+      const part = parsePlanOrOrderKey(key);
+      const state = futures.get(orderResultKey(key))?.state ?? 'pending';
+      return part?.kind === 'order' && part.run === run && state === 'pending';
+    });
+  }
+
+  /** The nodes on which each run works now. */
+  working(...runs: readonly RunAddress[]): readonly string[] {
+    return runs.map((run) =>
+      this.#openOrders(run)
+        .map((key) => key.split('/')[1])
+        .join(' '),
+    );
+  }
+
+  /** Lets the run's nodes finish so many orders in a row. */
+  async finish(run: RunAddress, count: number, outcome: 'changed' | 'failed' = 'changed'): Promise<void> {
+    const result = textOf(writeOrderResult({ outcome, runs: [] }));
+    for (let done = 0; done < count; done += 1) {
+      const orders = this.#openOrders(run);
+      expect(orders).not.toEqual([]);
+      await this.cluster.plans.write(orders.map((key) => resolveOperation(orderResultKey(key), result)));
+      await this.pass();
+    }
+  }
+
+  async approve({ plan, run }: RunAddress): Promise<void> {
+    await this.cluster.plans.write([resolveOperation(approvalKey(plan, run, 'ask'), 'true')]);
+    await this.pass();
+  }
+
+  async cancel(run: RunAddress): Promise<void> {
+    await this.cluster.act(cancelRun(this.admin, run));
+    await this.pass();
+  }
+
+  status(run: RunAddress, name = 'admin') {
+    return this.cluster.act(runStatus(this.cluster.as(name), run));
+  }
+
+  async awaitedBy(run: RunAddress, name?: string): Promise<readonly string[]> {
+    return (await this.status(run, name)).steps.flatMap(({ waitsForRun }) => waitsForRun ?? []);
+  }
+}
+
+describe('a second run', () => {
+  test.each([
+    ['a loop', planOf(loop), 4],
+    ['a step with a limit', planOf(limited('update')), 2],
+    ['two steps with a limit', planOf(limited('drain'), limited('enable')), 4],
+    ['a step with a turn', planOf('{ name: update, command: update, targets: $nodes, turn: web }'), 2],
+    [
+      'a canary and the rest, with a test between them',
+      planOf(
+        '{ name: canary, plan: one, for_each: { node: web1 } }',
+        '{ name: smoke, command: smoke, targets: db1 }',
+        '{ name: rest, plan: one, for_each: { node: web2 } }',
+      ),
+      5,
+    ],
+  ])('waits for all of %s, and names the first run', async (_, text, orders) => {
+    const site = await Site.begin(text);
+    const first = await site.start();
+    expect(site.takeWarnings()).toEqual([]);
+    const second = await site.start();
+    expect(site.takeWarnings()).toEqual([
+      `run ${first.run} of this plan is rolling on web1, web2, so this run's loops and limited steps wait for it: see futurestore plan status ${first.run}`,
+    ]);
+    for (let left = orders; left > 0; left -= 1) {
+      expect(site.working(second)).toEqual(['']);
+      expect((await site.status(second)).steps[0]).toMatchObject({
+        status: 'waiting',
+        waitsForRun: first.run,
+        reason: `waiting for run ${first.run}, which is rolling out this plan on the same nodes`,
+      });
+      await site.finish(first, 1);
+    }
+    expect(await site.awaitedBy(second)).toEqual([]);
+    await site.finish(second, orders);
+    expect((await site.status(second)).outcome).toBe('ok');
+  });
+
+  test('runs the steps above its rollout meanwhile', async () => {
+    const site = await Site.begin(planOf('{ name: fetch, command: fetch, targets: db1 }', loop));
+    const first = await site.start();
+    await site.finish(first, 1);
+    const second = await site.start();
+    expect(site.working(first, second)).toEqual(['web1', 'db1']);
+    expect(await site.awaitedBy(second)).toEqual([]);
+    await site.finish(second, 1);
+    expect(site.working(first, second)).toEqual(['web1', '']);
+    expect(await site.awaitedBy(second)).toEqual([first.run]);
+  });
+
+  test('keeps waiting under a new leader, and goes before a third', async () => {
+    const site = await Site.begin(planOf(limited('update')), 3);
+    const runs = [await site.start(), await site.start(), await site.start()] as const;
+    await site.cluster.plans.loseLeader();
+    await site.pass(5000);
+    expect(site.working(...runs)).toEqual(['web1', '', '']);
+    await site.finish(runs[0], 2);
+    expect(site.working(...runs)).toEqual(['', 'web1', '']);
+    expect(await site.awaitedBy(runs[2])).toEqual([runs[1].run]);
+    await site.finish(runs[1], 2);
+    expect(site.working(...runs)).toEqual(['', '', 'web1']);
+  });
+
+  test('that is stored together with the first still goes second', async () => {
+    const site = await Site.begin(planOf(limited('update')));
+    await site.finish(await site.start(), 2);
+    const { id: _id, future: _future, ...run } = site.cluster.runs[0] ?? expect.unreachable();
+    const runs = ['a', 'b', 'c'].map((id) => ({ plan: 'deploy', run: id }));
+    await site.cluster.plans.write(
+      runs.map(({ run: id }) => resolveOperation(planRunKey('deploy', id), textOf(writePlanRun(run)))),
+    );
+    await site.pass();
+    expect(site.working(...runs)).toEqual(['web1', '', '']);
+  });
+
+  test('and a first that take two rollouts in opposite order do not wait for each other', async () => {
+    const site = await Site.begin(`lockstep: true
+parameters: { a: { type: String }, b: { type: String } }
+steps:
+  - { name: a, plan: one, for_each: { node: $a } }
+  - { name: b, plan: one, for_each: { node: $b } }`);
+    const first = await site.start({ parameters: { a: 'web1', b: 'web2' } });
+    const second = await site.start({ parameters: { a: 'web2', b: 'web1' } });
+    expect(site.working(first, second)).toEqual(['web1', '']);
+    await site.finish(first, 4);
+    await site.finish(second, 4);
+    expect((await site.status(second)).outcome).toBe('ok');
+  });
+
+  test('may repair the node whose kept turn the first run waits for', async () => {
+    const site = await Site.begin(
+      planOf('{ name: update, command: update, targets: $nodes, turn: web, max_failures: 1 }'),
+    );
+    const first = await site.start();
+    await site.finish(first, 1, 'failed');
+    const second = await site.start();
+    expect(site.working(first, second)).toEqual(['', 'web1']);
+    await site.finish(second, 1);
+    expect(site.working(first, second)).toEqual(['web2', '']);
+    await site.finish(first, 1);
+    expect(site.working(first, second)).toEqual(['', 'web2']);
+  });
+
+  test('continues when the first is cancelled, and a resume of that one waits in turn', async () => {
+    const site = await Site.begin(planOf(loop));
+    const [first, second] = [await site.start(), await site.start()];
+    await site.cancel(first);
+    expect(site.working(first, second)).toEqual(['', 'web1']);
+    site.takeWarnings();
+    const resumed = await site.cluster.act(resumeRun(site.admin, first));
+    await site.pass();
+    expect(site.takeWarnings()).toContainEqual(expect.stringContaining(`run ${second.run} of this plan is rolling`));
+    expect(site.working(second, resumed)).toEqual(['web1', '']);
+  });
+
+  test('gets its first order only after those of a cancelled run have been ended, even by the next leader', async () => {
+    const site = await Site.begin(planOf(limited('update')), 3);
+    const [first, second] = [await site.start(), await site.start()];
+    const { plans } = site.cluster;
+    const cancelled = JSON.stringify({ outcome: 'cancelled', steps: [] });
+    await plans.write([resolveOperation(planResultKey('deploy', first.run), cancelled)]);
+    await plans.loseLeader();
+    await site.pass(5000);
+    const revisionOf = (key: string): number => plans.nodes.futures.get(`nodes/web1/orders/${key}`)?.revision ?? NaN;
+    expect(revisionOf(`${second.run}/update.1`)).toBeGreaterThan(revisionOf(`${first.run}/update.1/result`));
+  });
+
+  test('ends with its window, and starts no node', async () => {
+    const site = await Site.begin(planOf(loop));
+    await site.start();
+    const second = await site.start({ windowMs: 5000 });
+    await site.pass(5000);
+    expect(await site.status(second)).toMatchObject({ outcome: 'timed_out' });
+    expect(site.cluster.plans.nodes.orders).toHaveLength(1);
+  });
+
+  test('names the first run if it times out', async () => {
+    const site = await Site.begin(planOf(loop));
+    const first = await site.start();
+    const hasty = site.cluster.as('admin', { deploy: `timeout: 5s\n${planOf(loop)}`, one });
+    const second = await site.cluster.act(startPlan(hasty, { plan: 'deploy' }));
+    await site.pass(6000);
+    expect((await site.status(second)).cause).toContain(`within 5s: it was waiting for run ${first.run}`);
+  });
+});
+
+describe('nobody waits for', () => {
+  test('a run on other nodes, although both drain on one balancer', async () => {
+    const site = await Site.begin(planOf(loop));
+    const texts = { deploy: planOf(loop), one: one.replace('targets: $node', 'targets: db1') };
+    const start = (nodes: string): Promise<RunAddress> =>
+      site.cluster.act(startPlan(site.cluster.as('admin', texts), { plan: 'deploy', parameters: { nodes } }));
+    const first = await start('web1');
+    await site.pass();
+    const second = await start('web2');
+    await site.pass();
+    expect(site.working(first, second)).toEqual(['db1', 'db1']);
+    expect(site.takeWarnings()).toEqual([]);
+  });
+
+  test('a dry run, which waits for nobody either', async () => {
+    const site = await Site.begin(planOf(loop));
+    const runs = [await site.start({ noop: true }), await site.start(), await site.start({ noop: true })];
+    expect(site.working(...runs)).toEqual(['web1', 'web1', 'web1']);
+    expect(site.takeWarnings()).toEqual([]);
+  });
+
+  test('an ad hoc command', async () => {
+    const site = await Site.begin(planOf(loop));
+    const plan = planOfWork('run', { kind: 'agent', tags: [] }, ['web1', 'web2'], { concurrency: 1 });
+    const value = textOf(writePlanRun({ plan, noop: false, skip: [] }));
+    for (const id of ['a', 'b']) await site.cluster.plans.write([resolveOperation(planRunKey('run', id), value)]);
+    await site.pass();
+    const runs = [{ plan: 'run', run: 'a' }, { plan: 'run', run: 'b' }, await site.start()];
+    expect(site.working(...runs)).toEqual(['web1', 'web1', 'web1']);
+    expect(site.takeWarnings()).toEqual([]);
+  });
+
+  test('a run that waits for an approval, which then waits itself', async () => {
+    const site = await Site.begin(planOf('{ name: ask, approve: Go? }', loop));
+    const [first, second] = [await site.start(), await site.start()];
+    expect(site.takeWarnings()).toEqual([]);
+    await site.approve(second);
+    await site.approve(first);
+    expect(site.working(first, second)).toEqual(['', 'web1']);
+    expect(await site.awaitedBy(first)).toEqual([second.run]);
+  });
+
+  test.each(['policy', 'revocation'])('a run at an approval whose starter has lost all rights by a %s', async (how) => {
+    const text = planOf('{ name: ask, approve: Go? }', loop);
+    const site = await Site.begin(text);
+    const { cluster } = site;
+    await cluster.act(startPlan(cluster.as('root', { deploy: text, one }), { plan: 'deploy' }));
+    const second = await site.start();
+    const bindings = requesterPolicies.bindings.filter(({ principal }) => principal !== 'root');
+    if (how === 'policy') await cluster.apply({ ...requesterPolicies, bindings });
+    else await cluster.change({ kind: 'revoke', target: { kind: 'principal', realm: 'agents', name: 'root' } });
+    await site.approve(second);
+    expect(site.working(second)).toEqual(['web1']);
+  });
+
+  test('a run that waits for an approval after its canary', async () => {
+    const canary = '{ name: canary, command: update, targets: web1, concurrency: 1 }';
+    const site = await Site.begin(planOf(canary, '{ name: ask, approve: Go? }', loop));
+    const [first, second] = [await site.start(), await site.start()];
+    await site.finish(first, 1);
+    await site.approve(first);
+    expect(site.working(first, second)).toEqual(['', 'web1']);
+    await site.finish(second, 1);
+    expect(site.working(first, second)).toEqual(['web1', '']);
+  });
+
+  test('another plan, of which the start warns', async () => {
+    const site = await Site.begin(planOf(loop));
+    const first = await site.start({ plan: 'other' });
+    const second = await site.start({ parameters: { nodes: 'web2' } });
+    expect(site.working(first, second)).toEqual(['web1', 'web2']);
+    expect(site.takeWarnings()).toEqual([
+      expect.stringContaining(`run ${first.run} of the plan other is rolling on web2, and this run does not wait`),
+    ]);
+  });
+});
+
+describe('a start names the nodes that were left half-way', () => {
+  test.each([
+    ['inside a loop', planOf(loop), 3, 'web2'],
+    ['in a step with a limit', planOf(limited('update')), 1, 'web2'],
+    ['between two steps with a limit', planOf(limited('drain'), limited('enable')), 2, 'web1, web2'],
+  ])('%s, until a run has finished them', async (_, text, orders, nodes) => {
+    const site = await Site.begin(text);
+    const first = await site.start();
+    await site.finish(first, orders);
+    await site.cancel(first);
+    await site.cancel(await site.start({ parameters: { nodes: 'db1' } }));
+    expect(site.takeWarnings()).toEqual([]);
+
+    const second = await site.start();
+    expect(site.takeWarnings()).toEqual([
+      expect.stringContaining(`run ${first.run} of this plan has left ${nodes} half-way`),
+    ]);
+    while (site.working(second)[0] !== '') await site.finish(second, 1);
+    await site.start();
+    expect(site.takeWarnings()).toEqual([]);
+  });
+
+  test('but a resume does not, because it takes them first', async () => {
+    const site = await Site.begin(planOf(loop));
+    const first = await site.start();
+    await site.finish(first, 1, 'failed');
+    await site.cluster.act(resumeRun(site.admin, first));
+    expect(site.takeWarnings()).toEqual([]);
+  });
+});
+
+describe('the requester of a published plan', () => {
+  const begin = async (): Promise<Site> => {
+    const site = await Site.begin('steps: [{ name: update, command: update, targets: web*, concurrency: 1 }]');
+    await site.cluster.act(publishPlans(site.admin, { plan: 'deploy' }));
+    site.takeWarnings();
+    return site;
+  };
+  const request = async (site: Site, name: string): Promise<RunAddress> => {
+    const started = await site.cluster.act(startPublished(site.cluster.as(name), { plan: 'deploy' }));
+    await site.pass();
+    return started;
+  };
+
+  test("waits for another person's run, and is told so", async () => {
+    const site = await begin();
+    const [first, second] = [await request(site, 'eve'), await request(site, 'dev')];
+    expect(site.takeWarnings()).toEqual([expect.stringContaining(`run ${first.run} of this plan is rolling`)]);
+    expect(site.working(first, second)).toEqual(['web1', '']);
+    await site.finish(first, 2);
+    expect(site.working(first, second)).toEqual(['', 'web1']);
+  });
+
+  test('sees the wait for a run from a file, whose orders they cannot read', async () => {
+    const site = await begin();
+    const first = await site.start();
+    expect(await site.awaitedBy(await request(site, 'dev'), 'dev')).toEqual([first.run]);
+  });
+
+  test('learns nothing of a plan that they may not read', async () => {
+    const site = await begin();
+    await site.start({ plan: 'other' });
+    await request(site, 'dev');
+    expect(site.takeWarnings()).toEqual([]);
+    await request(site, 'admin');
+    expect(site.takeWarnings()).toContainEqual(expect.stringContaining('of the plan other is rolling'));
+  });
+});
