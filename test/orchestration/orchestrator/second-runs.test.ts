@@ -118,6 +118,7 @@ class Site {
   }
 }
 
+// Promise: second-runs-wait
 describe('a second run', () => {
   test.each([
     ['a loop', planOf(loop), 4],
@@ -139,7 +140,7 @@ describe('a second run', () => {
     expect(site.takeWarnings()).toEqual([]);
     const second = await site.start();
     expect(site.takeWarnings()).toEqual([
-      `run ${first.run} of this plan is rolling on web1, web2, so this run's loops and limited steps wait for it: see futurestore plan status ${first.run}`,
+      `run ${first.run} of this plan is rolling on web1, web2, so this run's loops and limited steps wait for it, and then start even if it has failed: see futurestore plan status ${first.run}`,
     ]);
     for (let left = orders; left > 0; left -= 1) {
       expect(site.working(second)).toEqual(['']);
@@ -228,7 +229,9 @@ steps:
     site.takeWarnings();
     const resumed = await site.cluster.act(resumeRun(site.admin, first));
     await site.pass();
-    expect(site.takeWarnings()).toContainEqual(expect.stringContaining(`run ${second.run} of this plan is rolling`));
+    expect(site.takeWarnings()).toContainEqual(
+      expect.stringContaining(`run ${second.run} of this plan is rolling`),
+    );
     expect(site.working(second, resumed)).toEqual(['web1', '']);
   });
 
@@ -240,7 +243,8 @@ steps:
     await plans.write([resolveOperation(planResultKey('deploy', first.run), cancelled)]);
     await plans.loseLeader();
     await site.pass(5000);
-    const revisionOf = (key: string): number => plans.nodes.futures.get(`nodes/web1/orders/${key}`)?.revision ?? NaN;
+    const revisionOf = (key: string): number =>
+      plans.nodes.futures.get(`nodes/web1/orders/${key}`)?.revision ?? NaN;
     expect(revisionOf(`${second.run}/update.1`)).toBeGreaterThan(revisionOf(`${first.run}/update.1/result`));
   });
 
@@ -288,7 +292,8 @@ describe('nobody waits for', () => {
     const site = await Site.begin(planOf(loop));
     const plan = planOfWork('run', { kind: 'agent', tags: [] }, ['web1', 'web2'], { concurrency: 1 });
     const value = textOf(writePlanRun({ plan, noop: false, skip: [] }));
-    for (const id of ['a', 'b']) await site.cluster.plans.write([resolveOperation(planRunKey('run', id), value)]);
+    for (const id of ['a', 'b'])
+      await site.cluster.plans.write([resolveOperation(planRunKey('run', id), value)]);
     await site.pass();
     const runs = [{ plan: 'run', run: 'a' }, { plan: 'run', run: 'b' }, await site.start()];
     expect(site.working(...runs)).toEqual(['web1', 'web1', 'web1']);
@@ -305,18 +310,25 @@ describe('nobody waits for', () => {
     expect(await site.awaitedBy(first)).toEqual([second.run]);
   });
 
-  test.each(['policy', 'revocation'])('a run at an approval whose starter has lost all rights by a %s', async (how) => {
-    const text = planOf('{ name: ask, approve: Go? }', loop);
-    const site = await Site.begin(text);
-    const { cluster } = site;
-    await cluster.act(startPlan(cluster.as('root', { deploy: text, one }), { plan: 'deploy' }));
-    const second = await site.start();
-    const bindings = requesterPolicies.bindings.filter(({ principal }) => principal !== 'root');
-    if (how === 'policy') await cluster.apply({ ...requesterPolicies, bindings });
-    else await cluster.change({ kind: 'revoke', target: { kind: 'principal', realm: 'agents', name: 'root' } });
-    await site.approve(second);
-    expect(site.working(second)).toEqual(['web1']);
-  });
+  test.each(['policy', 'revocation'])(
+    'a run at an approval whose starter has lost all rights by a %s',
+    async (how) => {
+      const text = planOf('{ name: ask, approve: Go? }', loop);
+      const site = await Site.begin(text);
+      const { cluster } = site;
+      await cluster.act(startPlan(cluster.as('root', { deploy: text, one }), { plan: 'deploy' }));
+      const second = await site.start();
+      const bindings = requesterPolicies.bindings.filter(({ principal }) => principal !== 'root');
+      if (how === 'policy') await cluster.apply({ ...requesterPolicies, bindings });
+      else
+        await cluster.change({
+          kind: 'acl_revoke',
+          revocation: { kind: 'principal', realm: 'agents', name: 'root' },
+        });
+      await site.approve(second);
+      expect(site.working(second)).toEqual(['web1']);
+    },
+  );
 
   test('a run that waits for an approval after its canary', async () => {
     const canary = '{ name: canary, command: update, targets: web1, concurrency: 1 }';
@@ -335,7 +347,9 @@ describe('nobody waits for', () => {
     const second = await site.start({ parameters: { nodes: 'web2' } });
     expect(site.working(first, second)).toEqual(['web1', 'web2']);
     expect(site.takeWarnings()).toEqual([
-      expect.stringContaining(`run ${first.run} of the plan other is rolling on web2, and this run does not wait`),
+      expect.stringContaining(
+        `run ${first.run} of the plan other is rolling on web2, and this run does not wait`,
+      ),
     ]);
   });
 });
@@ -373,7 +387,9 @@ describe('a start names the nodes that were left half-way', () => {
 
 describe('the requester of a published plan', () => {
   const begin = async (): Promise<Site> => {
-    const site = await Site.begin('steps: [{ name: update, command: update, targets: web*, concurrency: 1 }]');
+    const site = await Site.begin(
+      'steps: [{ name: update, command: update, targets: web*, concurrency: 1 }]',
+    );
     await site.cluster.act(publishPlans(site.admin, { plan: 'deploy' }));
     site.takeWarnings();
     return site;
@@ -387,7 +403,9 @@ describe('the requester of a published plan', () => {
   test("waits for another person's run, and is told so", async () => {
     const site = await begin();
     const [first, second] = [await request(site, 'eve'), await request(site, 'dev')];
-    expect(site.takeWarnings()).toEqual([expect.stringContaining(`run ${first.run} of this plan is rolling`)]);
+    expect(site.takeWarnings()).toEqual([
+      expect.stringContaining(`run ${first.run} of this plan is rolling`),
+    ]);
     expect(site.working(first, second)).toEqual(['web1', '']);
     await site.finish(first, 2);
     expect(site.working(first, second)).toEqual(['', 'web1']);

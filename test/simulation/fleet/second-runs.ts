@@ -21,7 +21,13 @@ import { safeCommand } from './work.ts';
 const meanPauseMs = 1500;
 const meanPatienceMs = 5000;
 const meanAnswerMs = 2000;
-const nodeRecord = { version: '1', takes: ['command'], knows: ['command'], variables: {}, start: '1' } as const;
+const nodeRecord = {
+  version: '1',
+  takes: ['command'],
+  knows: ['command'],
+  variables: {},
+  start: '1',
+} as const;
 
 const work = (name: string, targets: unknown, more: Text = {}): Text => ({
   name,
@@ -48,7 +54,9 @@ const drawRun = (random: Random, all: readonly string[]): PlanRun => {
     ...(random.chance(0.3) ? [work('prepare', some())] : []),
     drawRolling(random, 'early1', some()),
     ...(random.chance(0.2) ? [work('smoke', some())] : []),
-    ...(random.chance(0.4) ? [drawRolling(random, 'early2', some(), random.chance(0.3) ? { require: [] } : {})] : []),
+    ...(random.chance(0.4)
+      ? [drawRolling(random, 'early2', some(), random.chance(0.3) ? { require: [] } : {})]
+      : []),
   ];
   const above = steps.map(({ name }) => name);
   if (random.chance(0.3))
@@ -100,7 +108,12 @@ export class SecondRuns {
     }
   }
 
-  async #run({ life, client }: Program, random: Random, id: string, run: PlanRun): Promise<PlanResult | undefined> {
+  async #run(
+    { life, client }: Program,
+    random: Random,
+    id: string,
+    run: PlanRun,
+  ): Promise<PlanResult | undefined> {
     const { time, trace, operations } = this.#world;
     const resultKey = planResultKey(rolledPlanName, id);
     trace.say(`the run ${id} starts: ${JSON.stringify(run)}`);

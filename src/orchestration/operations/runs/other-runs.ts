@@ -64,7 +64,7 @@ const rollingWarning = (run: PlanRun, other: RunFacts, nodes: ReadonlySet<string
   const [id, plan] = [escapeForTerminal(other.id), escapeForTerminal(other.plan)];
   const where = nodeNamesText(sharedNodes(other.run, nodes));
   return areRivals({ plan: run.plan.name, run }, other)
-    ? `run ${id} of this plan is rolling on ${where}, so this run's loops and limited steps wait for it: see futurestore plan status ${id}`
+    ? `run ${id} of this plan is rolling on ${where}, so this run's loops and limited steps wait for it, and then start even if it has failed: see futurestore plan status ${id}`
     : `run ${id} of the plan ${plan} is rolling on ${where}, and this run does not wait for it: cancel one of them, unless both may take nodes out of service at once`;
 };
 
@@ -80,7 +80,8 @@ const warnOfRollingRuns = async (
   if (open.length === 0) return;
   const [nodes, nowMs] = [nodesOf(run), await clusterTime(context)];
   for (const other of await Promise.all(open.map((address) => readRunOn(context, address, nodes))))
-    if (other !== undefined && isInsideRollout(other, nowMs)) warn(context, rollingWarning(run, other, nodes));
+    if (other !== undefined && isInsideRollout(other, nowMs))
+      warn(context, rollingWarning(run, other, nodes));
 };
 
 /** For each node, the last run is the last one that has started on it: a run on other nodes repairs nothing. */

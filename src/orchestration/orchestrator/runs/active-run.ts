@@ -231,8 +231,11 @@ export class ActiveRun {
       if (overLimit !== undefined) return failure(`the run was refused: ${overLimit}`);
     }
 
-    const { decision, writes: rivalWrites } = this.#context.rivals.decide(this, facts, input.nowMs, (waitsForRun) =>
-      this.#askEngine({ ...facts, waitsForRun }, input),
+    const { decision, writes: rivalWrites } = this.#context.rivals.decide(
+      this,
+      facts,
+      input.nowMs,
+      (waitsForRun) => this.#askEngine({ ...facts, waitsForRun }, input),
     );
     if (this.#continuesAfter(decision)) {
       const denial = this.#checkPermissionsOnce(runFuture, facts);

@@ -112,7 +112,8 @@ export class RivalRuns {
       waitsForRun = rival === undefined ? unknownRun : idOf(rival);
     }
     const decision = askEngine(waitsForRun);
-    const enters = !isInside && decision.orders.some(({ key }) => rolloutOfOrder(facts.run, key) !== undefined);
+    const enters =
+      !isInside && decision.orders.some(({ key }) => rolloutOfOrder(facts.run, key) !== undefined);
     if (enters) this.#entering.add(run);
     const fences = enters ? rivals.flatMap(fenceWrites) : [];
     return { decision, writes: [...noticeWrites(run.records, facts, waitsForRun), ...fences] };

@@ -80,8 +80,7 @@ export class RunWriter {
       // A fence serves only the writes behind it, and a new decision would repeat it.
       if (index > 0 && writes[index - 1]?.kind !== 'fence' && !shouldContinue()) return 0;
       const outcome = yield* this.#write(write);
-      if (outcome === undefined || (write.kind === 'fence' && outcome.kind === 'refused'))
-        continue;
+      if (outcome === undefined || (write.kind === 'fence' && outcome.kind === 'refused')) continue;
       if (write.kind === 'order_results' && outcome.failure.code === 'PERMISSION_DENIED') {
         yield* this.#stopOrdersAsNodes(write);
         delayMs = retryRefusedMs;

@@ -7,7 +7,13 @@
  * A turn is a permit that only a limited number of nodes can hold at once. A step can require one for each of its targets.
  */
 import assert from 'node:assert/strict';
-import { limits, resolveTo, type Future, type Operation, type Preconditions } from '../../../protocol/index.ts';
+import {
+  limits,
+  resolveTo,
+  type Future,
+  type Operation,
+  type Preconditions,
+} from '../../../protocol/index.ts';
 import {
   orderContentType,
   orderResultKey,

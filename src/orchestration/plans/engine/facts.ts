@@ -38,7 +38,10 @@ export interface RunFacts {
 }
 
 /** The subset of the facts from which a run's state is derived. `plan check` synthesises these. */
-export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns' | 'offline' | 'questions' | 'waitsForRun'> {
+export interface StateFacts extends Pick<
+  RunFacts,
+  'run' | 'id' | 'turns' | 'offline' | 'questions' | 'waitsForRun'
+> {
   /** Set once the run's maintenance window, in which it may start work, has passed. */
   readonly window?: ClosedWindow | undefined;
   /** Set once the plan's timeout has passed, if the run continues for its cleanups. */

@@ -35,7 +35,8 @@ export const rolledNodes = (facts: RunFacts): RolledNodes => {
     for (const target of views.get(step.name)?.targets ?? []) {
       const { node } = target;
       const place = `${rolloutByStep.get(step.name) ?? ''} ${node}`;
-      const isBegun = hasBegun(target) || halfDoneNodes.has(node) || (hasSucceeded(target) && !doneEarlier.has(node));
+      const isBegun =
+        hasBegun(target) || halfDoneNodes.has(node) || (hasSucceeded(target) && !doneEarlier.has(node));
       if (isBegun) begun.add(node);
       if (isBegun && !isLoop(step)) begunInSteps.add(place);
       if (!hasSucceeded(target) && (isBegun || (!isLoop(step) && begunInSteps.has(place)))) halfWay.add(node);
