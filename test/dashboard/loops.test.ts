@@ -18,6 +18,7 @@ import {
   writePlanRun,
 } from '../../src/orchestration/plans/index.ts';
 import type { Future } from '../../src/protocol/index.ts';
+import { questionKey } from '../../src/protocol/keys/index.ts';
 import { planText, started, step, subPlan, type Rollout } from '../orchestration/plans/loops/support.ts';
 import { allRights, FakeFacts, future, nowMs, snapshotOf } from './support/fake-facts.ts';
 
@@ -61,6 +62,16 @@ const failedRollout = (): Rollout => {
 };
 
 describe("a loop on the run's page", () => {
+  test.each([2, 100])('names the run that its %i nodes wait for', (count) => {
+    const facts = new FakeFacts();
+    facts.nowMs = nowMs;
+    const { run } = rolloutOver(count, 'concurrency: 1', drain, update).model;
+    facts.addPlanPart(stored(planRunKey('main', 'r1'), writePlanRun(run)));
+    const wait = stored(questionKey('main', 'r1', 'web'), Buffer.from('{"waitsForRun":"r0"}'));
+    facts.addPlanPart({ ...wait, producer: orchestratorName });
+    expect(JSON.stringify(planRunView(snapshotOf(facts, allRights), topic))).toContain('waiting for run r0,');
+  });
+
   test('is one small row with 1,000 nodes, and leads to the steps of each', () => {
     const rollout = rolloutOver(
       1000,

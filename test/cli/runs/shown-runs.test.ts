@@ -143,6 +143,17 @@ test('a node that waits for the turn of another one is said, and again when the 
   expect(plainLines(first, later, '7')).toEqual(['web: web1 waits: db1 has the turn; no quorum']);
 });
 
+test('a step that waits for another run is said once for each such run', () => {
+  const view = (waitsForRun: string): PlanView => {
+    const reason = `waiting for run ${waitsForRun}`;
+    const targets = ['web1', 'web2'].map((node) => target(node, 'waiting', { reason }));
+    return { steps: [{ ...step('web', 'waiting', targets), reason, waitsForRun }] };
+  };
+  expect(plainLines(undefined, view('5'), '7')).toEqual(['web: to come (2 to come; waiting for run 5)']);
+  expect(plainLines(view('5'), view('5'), '7')).toEqual([]);
+  expect(plainLines(view('5'), view('6'), '7')).toEqual(['web: to come (2 to come; waiting for run 6)']);
+});
+
 describe('the summary of a run', () => {
   test('names who was left out, and why, together with others of the same reason', () => {
     let text = '';

@@ -1,5 +1,5 @@
 /** Several runs of one plan, with the real operations and orchestrator. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import {
   cancelRun,
   publishPlans,
@@ -417,10 +417,13 @@ describe('the requester of a published plan', () => {
     expect(await site.awaitedBy(await request(site, 'dev'), 'dev')).toEqual([first.run]);
   });
 
-  test('learns nothing of a plan that they may not read', async () => {
+  test('learns nothing of a plan that they may not read, and causes no denied request', async () => {
     const site = await begin();
     await site.start({ plan: 'other' });
-    await request(site, 'dev');
+    const dev = site.cluster.as('dev');
+    const list = vi.spyOn(dev.client, 'list');
+    await site.cluster.act(startPublished(dev, { plan: 'deploy' }));
+    expect(new Set(list.mock.settledResults.map(({ type }) => type))).toEqual(new Set(['fulfilled']));
     expect(site.takeWarnings()).toEqual([]);
     await request(site, 'admin');
     expect(site.takeWarnings()).toContainEqual(expect.stringContaining('of the plan other is rolling'));

@@ -17,8 +17,11 @@ import type { PlanRun, RunFacts } from '../../plans/index.ts';
 import { clusterTime, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { ifAllowed, listAll } from '../reads.ts';
-import { listRuns, visibleRuns, type KnownRun } from './find-run.ts';
+import { listRuns, type KnownRun } from './find-run.ts';
+import { listRights, type ListRights } from './list-rights.ts';
 import type { RunAddress } from './followed-run.ts';
+
+type Reader = OperationContext & ListRights;
 
 /** The futures of the run and its result, as far as they exist and may be read. */
 const readRecords = async (
@@ -35,7 +38,7 @@ const factsIn = (futures: readonly Future[]): RunFacts | undefined =>
 
 /** Undefined unless the run has a rollout on one of the nodes. The orders of a run that succeeded add nothing, and are not read. */
 const readRunOn = async (
-  context: OperationContext,
+  context: Reader,
   address: RunAddress,
   nodes: ReadonlySet<string>,
 ): Promise<RunFacts | undefined> => {
@@ -45,7 +48,9 @@ const readRunOn = async (
   if (facts === undefined || sharedNodes(facts.run, nodes).size === 0) return undefined;
   if (facts.result?.outcome === 'ok') return facts;
   const patterns = [`${planRunKey(address.plan, address.run)}/**`, ordersOfRunPattern(address.run)];
-  const rest = await Promise.all(patterns.map((one) => listAll(client, one, { timeoutMs, values: true })));
+  const rest = await Promise.all(
+    patterns.filter(context.mayList).map((one) => listAll(client, one, { timeoutMs, values: true })),
+  );
   return factsIn([...records, ...rest.flat()]);
 };
 
@@ -69,7 +74,7 @@ const rollingWarning = (run: PlanRun, other: RunFacts, nodes: ReadonlySet<string
 };
 
 const warnOfRollingRuns = async (
-  context: OperationContext,
+  context: Reader,
   run: PlanRun,
   others: readonly KnownRun[],
 ): Promise<void> => {
@@ -86,7 +91,7 @@ const warnOfRollingRuns = async (
 
 /** For each node, the last run is the last one that has started on it: a run on other nodes repairs nothing. */
 const warnOfHalfWayNodes = async (
-  context: OperationContext,
+  context: Reader,
   run: PlanRun,
   runsOfPlan: readonly KnownRun[],
 ): Promise<void> => {
@@ -119,14 +124,15 @@ export const warnOfOtherRuns = async (
 ): Promise<void> => {
   if (run.noop || isAdHoc(run.plan)) return;
   const { client, timeoutMs } = context;
-  const isOwnPlan = ({ plan }: KnownRun): boolean => plan === run.plan.name;
-  const [visible, ofPlan] = await Promise.all([
-    visibleRuns(context, '*', /* withValues */ false),
-    listRuns(client, run.plan.name, { timeoutMs }),
-  ]);
-  const runsOfPlan = ofPlan.filter((other) => other.run !== ownId);
-  await warnOfRollingRuns(context, run, [...runsOfPlan, ...visible.filter((other) => !isOwnPlan(other))]);
-  await warnOfHalfWayNodes(context, run, runsOfPlan);
+  const reader = { ...context, ...(await listRights(context, run)) };
+  const lists = await Promise.all(reader.plans.map((plan) => listRuns(client, plan, { timeoutMs })));
+  const others = lists.flat().filter((other) => other.run !== ownId);
+  await warnOfRollingRuns(reader, run, others);
+  await warnOfHalfWayNodes(
+    reader,
+    run,
+    others.filter(({ plan }) => plan === run.plan.name),
+  );
 };
 
 /** For a run that the servers have started, whose nodes are known only now. A failed read must not hide that it has started. */
