@@ -221,6 +221,15 @@ steps:
     expect(site.working(first, second)).toEqual(['', 'web2']);
   });
 
+  test('repairs no node with a kept turn while the first run does not need that turn', async () => {
+    const site = await Site.begin(
+      planOf('{ name: update, command: update, targets: web1, turn: web, catch_errors: true }', loop),
+    );
+    const first = await site.start({ parameters: { nodes: 'web2' } });
+    await site.finish(first, 1, 'failed');
+    expect(site.working(first, await site.start())).toEqual(['web2', '']);
+  });
+
   test('continues when the first is cancelled, and a resume of that one waits in turn', async () => {
     const site = await Site.begin(planOf(loop));
     const [first, second] = [await site.start(), await site.start()];

@@ -15,6 +15,7 @@ const rolloutOf = (stepOrOrder: string): string | undefined => /^(early|late)/.e
 
 interface Run {
   readonly nodes: readonly string[];
+  readonly stepsWithTurn: readonly string[];
   /** By each rollout that has begun: the order with which another run has started since, if any. */
   readonly intruders: Map<string, string | undefined>;
   /** The keys of its orders whose processes are running, and have not been given up. */
@@ -26,15 +27,25 @@ export class SecondRunChecks implements WorkObserver {
   /** Those in progress, by id. */
   readonly #runs = new Map<string, Run>();
   readonly #closedOrders = new Set<string>();
+  /** The nodes that keep their turn after a failure. */
+  readonly #failedInTurn = new Set<string>();
 
   constructor(world: ProgramWorld) {
     this.#world = world;
   }
 
   applied(change: Change): void {
+    const holder = /^nodes\/([^/]+)\/turns\/[^/]+\/at_work$/.exec(change.key)?.[1] ?? '';
+    if (change.kind === 'future' && change.future.state === 'rejected') this.#failedInTurn.add(holder);
+    else this.#failedInTurn.delete(holder);
     const part = parsePlanOrOrderKey(change.key);
     if (part === undefined || change.kind !== 'future' || change.future.state === 'pending') return;
     if (part.kind === 'result') this.#runs.delete(part.run);
+    // A run may come in to repair such a node, and is not judged any further.
+    if (part.kind === 'order' && this.#failedInTurn.has(part.node)) {
+      const steps = this.#runs.get(part.run)?.stepsWithTurn ?? [];
+      if (steps.some((step) => part.name.startsWith(`${step}.`))) this.#runs.delete(part.run);
+    }
     if (part.kind === 'order_result') {
       this.#closedOrders.add(part.order);
       this.#runs.get(part.run)?.running.delete(part.order);
@@ -44,7 +55,8 @@ export class SecondRunChecks implements WorkObserver {
     if (!read.ok) return;
     const rolling = read.value.plan.steps.filter(({ name }) => rolloutOf(name) !== undefined);
     const nodes = rolling.flatMap(({ targets }) => targets);
-    this.#runs.set(part.run, { nodes, intruders: new Map(), running: new Set() });
+    const stepsWithTurn = rolling.filter(({ turn }) => turn !== undefined).map(({ name }) => name);
+    this.#runs.set(part.run, { nodes, stepsWithTurn, intruders: new Map(), running: new Set() });
   }
 
   started({ orders, isNoop }: Work): void {

@@ -1,5 +1,5 @@
 /** Holds back the targets of a run's loops and limited steps while it waits for a rival (`rollouts.ts`). */
-import { hasTurn, holderProblem } from '../../waits/index.ts';
+import { hasTurn, isWaiting } from '../../waits/index.ts';
 import type { StateFacts } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import { rolloutsOf } from './rollouts.ts';
@@ -7,12 +7,16 @@ import type { StepTargets, TargetState } from './target-state.ts';
 import { waitingState } from './unstarted-targets.ts';
 import * as words from './words.ts';
 
-/** Whether the node has kept a turn of the step, or of its pass through the loop, after a failure. */
-const keepsTurn = ({ turns }: StateFacts, prepared: PreparedStep, node: string): boolean => {
+/** Whether the rival waits for a turn that the node has kept after a failure, and that this step or its pass through the loop can release. */
+const blocksRival = ({ turns, waitsForRun }: StateFacts, prepared: PreparedStep, node: string): boolean => {
   const steps = prepared.iterations?.find((one) => one.node === node)?.steps ?? [prepared];
-  return steps
-    .flatMap(({ step: { turn } }) => (turn === undefined ? [] : (turns?.get(turn.name) ?? [])))
-    .some((holder) => holder.node === node && hasTurn(holder) && holderProblem(holder) !== undefined);
+  return steps.some(({ step: { turn } }) => {
+    const queue = turn === undefined ? [] : (turns?.get(turn.name) ?? []);
+    return (
+      queue.some((one) => one.node === node && hasTurn(one) && one.atWork?.state === 'rejected') &&
+      queue.some((one) => isWaiting(one) && one.planRequest?.run === waitsForRun)
+    );
+  });
 };
 
 /** The state of a target that the step's own limits would admit, if it must wait for another run. */
@@ -23,8 +27,8 @@ export const stateBehindRival = (
 ): TargetState | undefined => {
   const { waitsForRun, run } = facts;
   if (waitsForRun === undefined || !rolloutsOf(run).rolloutByStep.has(prepared.step.name)) return undefined;
-  // Such a node already counts as down, and the rival may be waiting for its repair.
-  if (keepsTurn(facts, prepared, node)) return undefined;
+  // The two runs would wait for each other, and the node already counts as down.
+  if (blocksRival(facts, prepared, node)) return undefined;
   return { ...waitingState(words.waitsForRun(waitsForRun)), waitsForRun };
 };
 
