@@ -306,6 +306,8 @@ export interface FleetPlan {
   readonly hasReruns?: boolean;
   /** The programs on the nodes reboot their machines in their turns. */
   readonly rebootsInTurns?: boolean;
+  /** Several people start the same plan. */
+  readonly hasSecondRuns?: boolean;
 }
 
 /** A sequence of faults on servers (themes.ts). */
