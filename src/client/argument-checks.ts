@@ -95,6 +95,20 @@ function warnOnce(name: string, message: string): void {
   process.emitWarning(message, { code: 'FUTURESTORE_UNKNOWN_OPTION' });
 }
 
+const conditions = ['ifRevision', 'ifGeneration', 'ifAbsent'];
+const warnedConditions = new Set<string>();
+
+/** Such as the `generation` of a lost claim. It is not refused, because programs also pass on optional conditions. */
+function warnOfUndefinedCondition(name: string, given: Record<string, unknown>, owner: string): void {
+  if (!conditions.includes(name) || warnedConditions.has(name)) return;
+  if (conditions.some((other) => given[other])) return;
+  warnedConditions.add(name);
+  process.emitWarning(
+    `futurestore got ${name}: undefined, so this ${owner} has no condition: check the value first, or omit the option`,
+    { code: 'FUTURESTORE_UNDEFINED_CONDITION' },
+  );
+}
+
 /** `ttl_ms`, `ttl-ms` and `TTLMs` all become `ttlms`. */
 const plainSpelling = (name: string): string => name.toLowerCase().replaceAll(/[\s_-]/g, '');
 
@@ -105,6 +119,7 @@ function options<Type>(fields: Fields<Type>): Check {
   return (value, owner) => {
     if (!isObject(value)) return checkFields(value, owner);
     for (const name of Object.keys(value)) {
+      if (known.has(name) && value[name] === undefined) warnOfUndefinedCondition(name, value, owner);
       if (known.has(name) || value[name] === undefined) continue;
       const meant = bySpelling.get(plainSpelling(name));
       const withUnit = bySpelling.get(`${plainSpelling(name)}ms`);

@@ -47,6 +47,10 @@ export interface Claim {
   readonly validUntilMs?: number;
 }
 
+/** A `Claim` that `won` narrows. `Claim` itself stays an interface, which programs can extend. */
+export type ClaimResult = Claim &
+  ({ readonly won: true; readonly generation: number } | { readonly won: false });
+
 /** A reading of this machine's clocks. */
 interface LocalTime {
   readonly monotonicMs: number;

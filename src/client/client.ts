@@ -30,12 +30,15 @@ import type {
   AwaitedAlternative,
   FutureOfEach,
 } from './awaits.ts';
-import type { Claim, ClaimOptions } from './claims.ts';
+import type { ClaimOptions, ClaimResult } from './claims.ts';
 import { ClientClaims } from './client-claims.ts';
 import { nameOf, stateOf } from './client-state.ts';
 import type { ConnectionState } from './connection/index.ts';
 import { Engine } from './engine.ts';
+import { clientClosed } from './base/index.ts';
 import type { ClientEnvironment, ClientLogger } from './base/index.ts';
+import { Locks } from './locks.ts';
+import type { Lock, LockOptions } from './locks.ts';
 import { Mirror } from './mirror.ts';
 import { BatchBuilder, toDeclare, toDelete, toReject, toResolve, toTouch, withReason } from './operations.ts';
 import type {
@@ -47,6 +50,9 @@ import type {
   SealOptions,
   Value,
 } from './operation-options.ts';
+import { register } from './registrations.ts';
+import type { RegisterOptions, Registration } from './registrations.ts';
+import { RenewedKeys } from './renewed-keys.ts';
 import { loadSeals, RequestSender } from './request-sender.ts';
 import type { RequestOptions, WriteOptions } from './requests.ts';
 import { checkOptions, startOf } from './options.ts';
@@ -81,6 +87,8 @@ export class Client extends AdminClient {
   /** For each await with the option `blocking`, publishes what this client waits for, so that the cluster can detect deadlocks. */
   readonly #blockingAwaits: BlockingAwaits;
   readonly #claims: ClientClaims;
+  readonly #renewedKeys: RenewedKeys;
+  readonly #locks: Locks;
   #hasReportedClosed = false;
   /**
    * The store access for publishing what this client waits for. It bypasses the sender, whose default timeout is meant for callers'
@@ -131,7 +139,10 @@ export class Client extends AdminClient {
     });
     this.#sender = new RequestSender(this.#engine, environment, this.#blockingAwaits, this.#timeoutMs);
     const state = (): ClientState => this.state;
-    this.#claims = new ClientClaims({ environment, engine: this.#engine, sender: this.#sender, state });
+    const parts = { environment, engine: this.#engine, sender: this.#sender };
+    this.#claims = new ClientClaims({ ...parts, state });
+    this.#renewedKeys = new RenewedKeys({ ...parts, logger, timeoutMs: this.#timeoutMs });
+    this.#locks = new Locks(this.#renewedKeys);
   }
 
   get state(): ClientState {
@@ -209,12 +220,29 @@ export class Client extends AdminClient {
   }
 
   /**
+   * Waits until this call holds the key's lock, which then renews itself until it is released or lost. Work under it must stop when
+   * `lock.signal` is aborted. Needs the verbs `subscribe`, `resolve`, `touch` and `delete`.
+   */
+  async lock(key: string, options: LockOptions = {}): Promise<Lock> {
+    return this.#locks.lock(key, options);
+  }
+
+  /**
+   * Gives the key this value until it is released or the client is closed, and writes it again after an outage or a restore.
+   * Needs the verbs `resolve` and `delete`.
+   */
+  async register(key: string, value: Value, options: RegisterOptions = {}): Promise<Registration> {
+    return register(this.#renewedKeys, key, value, options);
+  }
+
+  /**
    * Elects one client: the first one that claims the key wins, and the others learn who it is. The key then holds
    * the winner's name, until `ttlMs` has passed or somebody deletes it. The winner may claim again, which renews the TTL.
    * A claim that may have expired is never reported as won. Without `as`, only one running client wins, even if others have its name.
    */
-  async claim(key: string, options: ClaimOptions = {}): Promise<Claim> {
-    return this.#claims.claim(key, options);
+  async claim(key: string, options: ClaimOptions = {}): Promise<ClaimResult> {
+    // Only a relay of an earlier release reports a win without its generation.
+    return this.#claims.claim(key, options) as Promise<ClaimResult>;
   }
 
   /**
@@ -408,12 +436,13 @@ export class Client extends AdminClient {
   // ---- closing ----
 
   /**
-   * Ends awaits and subscriptions, waits a little for other answers, and then closes the session and the connection. Pending
-   * futures that are tied to this client are rejected when the session's grace has passed.
+   * Releases locks and registrations, ends awaits and subscriptions, waits a little for other answers, and then closes the session and the
+   * connection. Pending futures that are tied to this client are rejected when the session's grace has passed.
    */
   async close(options?: CloseOptions): Promise<void> {
     const graceMs = options?.graceMs ?? defaults.closeGraceMs;
     const endMs = this.#environment.now() + graceMs;
+    this.#renewedKeys.close(clientClosed());
     const leaving = this.#claims.leaveAll(graceMs);
     if (leaving !== undefined) await leaving;
     await this.#engine.close(Math.max(0, endMs - this.#environment.now()));
@@ -433,6 +462,7 @@ export class Client extends AdminClient {
     const state = stateOf(connectionState, this.#engine.rewinds.count);
     if (state.kind === 'closed') this.#hasReportedClosed = true;
     if (state.kind === 'connected') this.#blockingAwaits.connected();
+    this.#renewedKeys.changed(state);
     try {
       onStateChange?.(state);
     } catch (error) {

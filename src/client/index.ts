@@ -29,7 +29,9 @@ export type {
   FutureOfEach,
 } from './awaits.ts';
 export { claimKey } from './claims.ts';
-export type { Claim, ClaimOptions, ClaimPort } from './claims.ts';
+export type { Claim, ClaimOptions, ClaimPort, ClaimResult } from './claims.ts';
+export type { Lock, LockOptions } from './locks.ts';
+export type { RegisterOptions, Registration } from './registrations.ts';
 export { consoleToken, endConsoleLogin, isConsoleUrl } from './console-login.ts';
 export type { ConsoleLogin, ConsoleToken } from './console-login.ts';
 export type {

@@ -4,7 +4,7 @@ import { toRestoreFloor } from './answers.ts';
 import type { ClientState } from './options.ts';
 
 /** Each restore starts the next epoch. */
-const firstEpoch = 1;
+export const firstEpoch = 1;
 
 /** The floor cannot change during a connection, because a restore stops all servers. */
 const floors = new WeakMap<Welcome, number>();

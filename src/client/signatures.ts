@@ -6,6 +6,7 @@ import type { Check, Fields, Signature } from './argument-checks.ts';
 import type { AwaitManyOptions, AwaitOptions } from './awaits.ts';
 import type { BlockingOptions } from './blocking.ts';
 import type { ClaimOptions } from './claims.ts';
+import type { LockOptions } from './locks.ts';
 import { notSealed, preparedOperation, preparedResolve, writeSignatures } from './operation-signatures.ts';
 import type { SealOptions } from './operation-options.ts';
 import type {
@@ -23,6 +24,7 @@ import type {
   TransferOptions,
   WaitsOptions,
 } from './options.ts';
+import type { RegisterOptions } from './registrations.ts';
 import type { RequestOptions, WriteOptions } from './requests.ts';
 import type { StreamRequest } from './streams/types.ts';
 
@@ -125,6 +127,20 @@ export const clientSignatures = {
   awaitMany: {
     keys: oneOrAlternatives('a pattern, or { anyOf }'),
     options: optionalOptions<AwaitManyOptions>({ ...awaiting, atLeast: optionalNumber }),
+  },
+  lock: { key: string, options: optionalOptions<LockOptions>({ ...request, ttlMs: optionalNumber }) },
+  register: {
+    key: string,
+    value: anything,
+    options: optionalOptions<RegisterOptions & SealOptions>({
+      ...request,
+      ttlMs: optionalNumber,
+      contentType: optionalString,
+      sensitive: flag,
+      onError: nullable(is.function),
+      // Ignoring it would store the value as plain text.
+      sealedFor: optional(is.never('omitted, because a registered value cannot be sealed')),
+    }),
   },
   claim: {
     key: string,

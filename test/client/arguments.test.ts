@@ -72,6 +72,8 @@ const calls = {
     listAll: [['*', listing]],
     await: [['k', awaiting], [['k', 'l']], [{ anyOf: ['k', ['l', 'm']] }]],
     awaitMany: [['*', { ...awaiting, atLeast: 1 }], [{ anyOf: ['k', ['l']] }]],
+    lock: [['k', { ...request, ttlMs: 500 }]],
+    register: [['k', 'v', { ...request, ttlMs: 500, contentType: 'a/b', sensitive: true, onError: nothing }]],
     claim: [['k', { ...request, as: 'me', ttlMs: 500 }]],
     announceWait: [
       [

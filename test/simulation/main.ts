@@ -41,7 +41,7 @@ const shownLines = 60;
 const progressEveryMs = 5000;
 const traceBufferCharacters = 1024 * 1024;
 
-const otherChoices = ['seed', 'seeds', 'plan', 'relays', 'theme', 'liveness', 'readers', 'trace', 'history'];
+const otherChoices = ['seed', 'seeds', 'plan', 'relays', 'theme', 'liveness', 'readers', 'locks', 'trace', 'history'];
 
 const whole =
   (least: number) =>
@@ -81,6 +81,9 @@ const optionsOf = (argv: readonly string[]): Options =>
         '--readers',
         'runs only the programs that subscribe, mirror, claim and use a relay',
       ).conflicts(['relays', 'theme', 'liveness']),
+    )
+    .addOption(
+      new Option('--locks', 'runs only programs that use lock and register').conflicts(['relays', 'theme', 'liveness', 'readers']),
     )
     .addOption(
       new Option('--slice', `runs the seeds in ${sliceFile}, which must reach every rare branch`).conflicts(

@@ -1,6 +1,7 @@
 /** The kinds of run that a seed can stand for. */
 import type { FleetTheme } from './fleet/themes.ts';
 import { drawLivenessPlan } from './liveness/scenario.ts';
+import { drawLocksPlan } from './locks/plan.ts';
 import type { Plan } from './plan.ts';
 import { withProducers } from './producers/plan.ts';
 import { drawReadersPlan, withReadersSequel } from './readers/plan.ts';
@@ -9,13 +10,15 @@ import { withClocksSequel } from './wrong-clocks.ts';
 
 export interface Mode {
   readonly liveness?: boolean | undefined;
+  readonly locks?: boolean | undefined;
   readonly readers?: boolean | undefined;
   readonly relays?: boolean | undefined;
   readonly theme?: FleetTheme | undefined;
 }
 
-export const planOf = (seed: number, { liveness, readers, relays, theme }: Mode): Plan => {
+export const planOf = (seed: number, { liveness, locks, readers, relays, theme }: Mode): Plan => {
   if (liveness === true) return drawLivenessPlan(seed);
+  if (locks === true) return drawLocksPlan(seed);
   if (readers === true) return drawReadersPlan(seed);
   return withReadersSequel(
     relays === true ? drawRelaysPlan(seed, theme) : withClocksSequel(withProducers(drawPlan(seed))),
@@ -23,8 +26,9 @@ export const planOf = (seed: number, { liveness, readers, relays, theme }: Mode)
 };
 
 /** The options of `npm run simulate` that choose the mode. */
-export const flagsOf = ({ liveness, readers, relays, theme }: Mode): readonly string[] => [
+export const flagsOf = ({ liveness, locks, readers, relays, theme }: Mode): readonly string[] => [
   ...(liveness === true ? ['--liveness'] : []),
+  ...(locks === true ? ['--locks'] : []),
   ...(readers === true ? ['--readers'] : []),
   ...(relays === true ? ['--relays'] : []),
   ...(theme === undefined ? [] : ['--theme', theme]),

@@ -5,6 +5,7 @@
  */
 import type { LivenessPlan } from './liveness/plan.ts';
 import type { Outage } from './producers/plan.ts';
+import type { LocksPlan } from './locks/plan.ts';
 import type { ReadersPlan } from './readers/plan.ts';
 import type { ClockTrouble } from './wrong-clocks.ts';
 
@@ -410,6 +411,8 @@ export interface Plan {
   readonly liveness?: LivenessPlan;
   /** With it, the programs of `test/workloads` are the only clients (readers/). */
   readonly readers?: ReadersPlan;
+  /** With it, programs that lock and register are the only clients (locks/). */
+  readonly locks?: LocksPlan;
   /** Whether the run is followed by the run for the readers of the same seed. */
   readonly hasReadersSequel?: true;
   readonly limits?: LimitsPlan;

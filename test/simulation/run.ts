@@ -10,6 +10,7 @@ import { trackCombinedSignals } from './combined-signals.ts';
 import { nobodyOverstays, oneConnectionEach } from './connection-phases.ts';
 import type { Fleet } from './fleet/fleet.ts';
 import { LivenessRun } from './liveness/run.ts';
+import { runLocks } from './locks/run.ts';
 import { inOwnTurn } from './microtasks.ts';
 import { textOf, type Machine } from './machine.ts';
 import type { Plan, Restore } from './plan.ts';
@@ -116,6 +117,7 @@ const processorMs = (since: NodeJS.CpuUsage): number => {
 const phases = (world: World, healing: () => void): void => {
   world.begin();
   if (world.plan.readers !== undefined) return runReaders(world, world.plan.readers);
+  if (world.plan.locks !== undefined) return runLocks(world, world.plan.locks);
   if (world.plan.clockTroubles !== undefined) return runClockTroubles(world, world.plan.clockTroubles);
   const { outages, producerDiesAtMs } = world.plan;
   if (outages !== undefined) return runProducers(world, outages);

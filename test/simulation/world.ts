@@ -153,7 +153,7 @@ export class World {
     });
     const fail = (check: string, problem: string): void => this.fail(check, problem);
     const document = documentOf(plan.agents.length, [], plan.soleConnections);
-    const restores = plan.fleet?.restore !== undefined || plan.readers !== undefined;
+    const restores = plan.fleet?.restore !== undefined || (plan.readers ?? plan.locks) !== undefined;
     this.#machineWorld = {
       clusterId: '5'.repeat(32),
       plan,

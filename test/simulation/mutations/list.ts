@@ -9,6 +9,7 @@ import { clientMutations } from './modules/client.ts';
 import { feedMutations } from './modules/feed.ts';
 import { gatewayMutations } from './modules/gateway.ts';
 import { healthMutations } from './modules/health.ts';
+import { lockMutations } from './modules/locks.ts';
 import { loopMutations } from './modules/loops.ts';
 import { orchestrationMutations } from './modules/orchestration.ts';
 import { peersMutations } from './modules/peers.ts';
@@ -47,6 +48,7 @@ export const mutations: readonly Mutation[] = [
   ...turnMutations,
   ...streamMutations,
   ...readerMutations,
+  ...lockMutations,
 ];
 
 /** Those in the servers and the client library. */

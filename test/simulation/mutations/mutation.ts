@@ -1,5 +1,6 @@
 import type { FleetTheme } from '../fleet/themes.ts';
 import type { LastingFault, LivenessPlan } from '../liveness/plan.ts';
+import type { LockFault } from '../locks/plan.ts';
 import type { AgentPlan, FaultKind, FleetPlan, NodeFault, Plan, StoreTheme } from '../plan.ts';
 import type { Episode, ReadersPlan } from '../readers/plan.ts';
 
@@ -14,7 +15,8 @@ export type Feature =
   | LastingFault['kind']
   | keyof LivenessPlan
   | keyof ReadersPlan
-  | Episode;
+  | Episode
+  | LockFault;
 
 export interface Mutation {
   readonly name: string;
@@ -31,6 +33,8 @@ export interface Mutation {
   readonly liveness?: true;
   /** It is tried with the runs of `npm run simulate -- --readers`. */
   readonly readers?: true;
+  /** It is tried with the runs of `npm run simulate -- --locks`. */
+  readonly locks?: true;
   /** Seeds whose scenario lacks one of these are skipped, because they can hardly reveal the bug. */
   readonly needs?: readonly Feature[];
   /** Found within a few seeds, so --short tries it too. */

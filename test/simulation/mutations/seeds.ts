@@ -16,11 +16,13 @@ const hasFeature = (plan: Plan, feature: Feature): boolean => {
   };
   const faults = [...plan.faults, ...(plan.fleet?.faults ?? []), ...(plan.liveness?.faults ?? [])];
   if (plan.readers?.episodes.some((episode) => episode === feature) === true) return true;
+  if (plan.locks?.faults.some((fault) => fault === feature) === true) return true;
   return plan.theme === feature || faults.some(({ kind }) => kind === feature) || Boolean(options[feature]);
 };
 
-export const modeOf = ({ liveness, readers, relays }: Mutation): Mode => ({
+export const modeOf = ({ liveness, locks, readers, relays }: Mutation): Mode => ({
   liveness,
+  locks,
   readers,
   relays: relays !== undefined,
   theme: relays === true ? undefined : relays,

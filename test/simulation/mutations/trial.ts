@@ -15,10 +15,10 @@ const tell = (line: TrialLine): void => void writeSync(1, `${JSON.stringify(line
 
 const judge = async (seed: number): Promise<Seeds['failure']> => {
   const theme = fleetThemes.find((name) => process.argv.includes(name));
-  const [relays, liveness, readers] = ['--relays', '--liveness', '--readers'].map((flag) =>
+  const [relays, liveness, readers, locks] = ['--relays', '--liveness', '--readers', '--locks'].map((flag) =>
     process.argv.includes(flag),
   );
-  const result = await run(planOf(seed, { relays, liveness, readers, theme }));
+  const result = await run(planOf(seed, { relays, liveness, readers, locks, theme }));
   if (result.failure === undefined) return undefined;
   const { check, problem } = result.failure;
   return { seed, check, problem: problem.slice(0, problemCharactersMax) };

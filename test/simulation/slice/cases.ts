@@ -6,7 +6,7 @@ import type { Case, Mode } from '../modes.ts';
 export const sliceFile = 'test/simulation/slice/seeds.txt';
 
 /** The longest runs come first, so that parallel jobs finish together. */
-const kinds = ['relays', 'readers', 'default', 'liveness'] as const;
+const kinds = ['relays', 'readers', 'default', 'liveness', 'locks'] as const;
 
 export type Kind = (typeof kinds)[number];
 

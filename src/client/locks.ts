@@ -1,0 +1,218 @@
+/**
+ * A lock is a key with a TTL, and a value that no other attempt has. The store refuses another value until the key is deleted or has
+ * expired, so callers exclude each other even if they share a certificate or a client.
+ *
+ * The store counts the TTL from when it applies a write, and the holder from when it has sent it. So the holder gives up first:
+ *
+ *   holder:  sends ──────────── 90% of the TTL ───────────▶ aborts
+ *   store:         applies ──────────────── the TTL ──────────────────▶ expires, and the next caller wins
+ *
+ * A restored cluster knows nothing of locks and renewals since its snapshot. So it must have run for a TTL before a lock is handed out.
+ */
+import { withAnySignal } from '../lib/signals/index.ts';
+import { FuturestoreError, hasErrorCode, markExpired } from '../protocol/index.ts';
+import type { AnswerBody, ErrorCode } from '../protocol/index.ts';
+import { toClusterTime, toRestoreFloor } from './answers.ts';
+import { CallbackTimer, CancelledError, TimedOutError } from './base/index.ts';
+import { toResolve, toTouch } from './operations.ts';
+import { defaultTtlMs, isReplaced, RenewedKey } from './renewed-keys.ts';
+import type { RenewedKeys, Written } from './renewed-keys.ts';
+import type { RequestOptions } from './requests.ts';
+import { firstEpoch } from './restore-floor.ts';
+import type { Resolve } from './sealed/index.ts';
+
+/** `timeoutMs` and `signal` apply only until the call returns. */
+export interface LockOptions extends RequestOptions {
+  /** How long the lock outlasts a holder that has crashed or is cut off. Default: 10 s. */
+  readonly ttlMs?: number;
+}
+
+export interface Lock extends AsyncDisposable {
+  /** Aborted when the lock is released or lost, before another caller can have won. Its reason is a FuturestoreError. */
+  readonly signal: AbortSignal;
+  /** The fencing number, which is higher than that of every earlier holder. */
+  readonly generation: number;
+  /** Aborts `signal`, and lets the next caller win. Never rejects. */
+  release(): Promise<void>;
+}
+
+/** The rest of the TTL allows for clock drift, late timers, and the small steps that cluster time makes with a new leader. */
+const trustedShare = 0.9;
+/** One late answer can be due to an election or a reconnect. If this many in a row are late, the TTL is too short. */
+const lateAnswersMax = 3;
+/** The restore floor is this multiple of the cluster time at which the restored cluster has started. */
+const floorPerMs = 100;
+
+const unanswered = 'the servers have not answered';
+
+/** One call of `lock`. */
+interface Call {
+  readonly key: string;
+  readonly ttlMs: number;
+  /** What the call is waiting for, for the message of a timeout. */
+  obstacle: string;
+}
+
+const anyAborted = (...signals: AbortSignal[]): Promise<void> =>
+  withAnySignal(signals, async (any) => {
+    if (!any.aborted) await new Promise((resolve) => any.addEventListener('abort', resolve));
+  });
+
+/** Undefined if the cluster was not restored, or the time is unknown because an earlier cluster's numbers were higher. */
+function toMsSinceRestore(body: AnswerBody): number | undefined {
+  const floor = toRestoreFloor(body);
+  const sinceMs = toClusterTime(body) - floor / floorPerMs;
+  return floor > 0 && sinceMs >= 0 ? sinceMs : undefined;
+}
+
+export class Locks {
+  readonly #owner: RenewedKeys;
+  /** The waiting calls for each key. Only the first one competes, and its controller is aborted to tell it so. */
+  readonly #queues = new Map<string, Set<AbortController>>();
+
+  constructor(owner: RenewedKeys) {
+    this.#owner = owner;
+  }
+
+  async lock(key: string, options: LockOptions): Promise<Lock> {
+    const { sender, environment, timeoutMs: defaultTimeoutMs } = this.#owner.parts;
+    const { timeoutMs = defaultTimeoutMs } = options;
+    const endMs = environment.now() + (timeoutMs ?? Infinity);
+    const call = { key, ttlMs: options.ttlMs ?? defaultTtlMs, obstacle: 'this client is also waiting for it' };
+    const queue = this.#queues.get(key) ?? new Set();
+    const isFirst = new AbortController();
+    if (queue.size === 0) isFirst.abort();
+    this.#queues.set(key, queue.add(isFirst));
+    try {
+      return await this.#owner.call(options.signal, async (cancelled) => {
+        // A standby must not find out only at its takeover that it lacks a verb.
+        const operations = [this.#newValue(call), toTouch(key, call.ttlMs)];
+        const remaining = sender.sharedDeadline({ ...options, signal: cancelled });
+        await this.#owner.checkAllowed(key, operations, remaining);
+        try {
+          return await this.#until(endMs, [cancelled], async (signal) => {
+            await anyAborted(isFirst.signal, signal);
+            return this.#win(call, signal, remaining);
+          });
+        } catch (error) {
+          if (!(error instanceof CancelledError)) throw error;
+          if (cancelled.aborted)
+            throw new CancelledError(`the wait for the lock ${key} was cancelled`, false, cancelled.reason);
+          throw new TimedOutError(`the lock ${key} was not won within ${timeoutMs} ms: ${call.obstacle}`, false);
+        }
+      });
+    } finally {
+      queue.delete(isFirst);
+      const [next] = queue;
+      if (next === undefined) this.#queues.delete(key);
+      else next.abort();
+    }
+  }
+
+  async #win(call: Call, signal: AbortSignal, remaining: () => RequestOptions): Promise<Lock> {
+    const { key, ttlMs } = call;
+    for (let lateAnswers = 0; lateAnswers < lateAnswersMax; ) {
+      await this.#untilFree(call, signal);
+      const value = this.#newValue(call);
+      const held = new RenewedKey(this.#owner, value, ttlMs);
+      try {
+        const won = await held.write([value], remaining());
+        if (this.#owner.parts.environment.now() - won.sentMs < ttlMs / 2) {
+          const lock = this.#keep(held, value, won, ttlMs);
+          await this.#outwaitRestore(call, signal, held.signal);
+          if (signal.aborted) throw new CancelledError('the call has ended', false, undefined);
+          if (!lock.signal.aborted) return lock;
+        } else lateAnswers += 1;
+        void held.release();
+      } catch (error) {
+        void held.end(error);
+        if (!hasErrorCode(error, 'ALREADY_SETTLED') && !hasErrorCode(error, 'OUTCOME_UNKNOWN')) throw error;
+        lateAnswers = 0;
+      }
+    }
+    const message = `the lock ${key} could not be confirmed within half of its TTL of ${ttlMs} ms, in ${lateAnswersMax} attempts: use a longer TTL`;
+    throw markExpired(new TimedOutError(message, /* mayHaveHappened */ false));
+  }
+
+  #newValue({ key, ttlMs }: Call): Resolve {
+    const id = Buffer.from(this.#owner.parts.environment.randomBytes(16)).toString('hex');
+    return toResolve(key, `lock ${id}`, { ttlMs });
+  }
+
+  async #untilFree(call: Call, signal: AbortSignal): Promise<void> {
+    call.obstacle = unanswered;
+    const { engine } = this.#owner.parts;
+    let isHeld = false;
+    for await (const event of engine.subscribe([call.key], { kind: 'present_state' }, signal)) {
+      if (event.kind !== 'caught_up') isHeld = event.kind === 'future' && event.future.state === 'resolved';
+      if (!isHeld && event.kind !== 'reset') break;
+      if (event.kind === 'future') call.obstacle = `it is held by ${event.future.producer}`;
+    }
+    call.obstacle = unanswered;
+  }
+
+  async #outwaitRestore(call: Call, signal: AbortSignal, lost: AbortSignal): Promise<void> {
+    const { engine, environment } = this.#owner.parts;
+    const { state } = engine;
+    if (state.kind === 'connected' && state.server.epoch === firstEpoch) return;
+    const sinceMs = await engine.request({ kind: 'clock' }, toMsSinceRestore, { signal });
+    if (sinceMs === undefined || sinceMs >= call.ttlMs) return;
+    call.obstacle = `the store was restored less than its TTL of ${call.ttlMs} ms ago, so it may still have a holder`;
+    await this.#until(environment.now() + call.ttlMs - sinceMs, [signal, lost], anyAborted);
+  }
+
+  /** Gives `work` a signal that is aborted at `endMs`, or with one of the others. */
+  async #until<Result>(
+    endMs: number,
+    others: readonly AbortSignal[],
+    work: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    const late = new AbortController();
+    const timer = new CallbackTimer(() => late.abort());
+    this.#owner.timers.set(timer, endMs);
+    try {
+      return await withAnySignal([late.signal, ...others], work);
+    } finally {
+      this.#owner.timers.clear(timer);
+    }
+  }
+
+  #keep(held: RenewedKey, value: Resolve, won: Written, ttlMs: number): Lock {
+    const { timers, parts } = this.#owner;
+    const [{ key }, { generation }] = [value, won];
+    let cause: FuturestoreError | undefined;
+    const lose = (code: ErrorCode, why: string): void =>
+      void held.end(new FuturestoreError(code, `the lock ${key} is lost: ${why}`, { cause }));
+    const expiry = new CallbackTimer(() => {
+      const why = `it was not renewed within its TTL of ${ttlMs} ms`;
+      lose('TIMED_OUT', cause === undefined ? why : `${why}: ${cause.message}`);
+    });
+    const trust = ({ sentMs }: Written): void => timers.set(expiry, sentMs + ttlMs * trustedShare);
+    // After a pause, other code can run before the timer.
+    const isLost = (): boolean => {
+      if (!held.signal.aborted && parts.environment.now() >= expiry.dueAtMs) expiry.due(0);
+      return held.signal.aborted;
+    };
+    if (!held.signal.aborted) trust(won);
+    held.signal.addEventListener('abort', () => timers.clear(expiry));
+    // `touch` fails if the key has expired. The value is compared too, because a cold backup uses generations again.
+    held.renew(won, [toTouch(key, ttlMs, { ifGeneration: generation }), value], (outcome) => {
+      if (isLost()) return;
+      cause = outcome instanceof Error ? outcome : undefined;
+      if (!(outcome instanceof Error)) trust(outcome);
+      else if (isReplaced(outcome)) lose('PRECONDITION_FAILED', 'its key was deleted or replaced, or has expired');
+    });
+    // A program that has lost its lock in an outage must be able to exit without waiting for the servers.
+    const release = async (): Promise<void> =>
+      isLost() && hasErrorCode(held.signal.reason, 'TIMED_OUT') ? undefined : held.release();
+    return {
+      generation,
+      get signal() {
+        isLost();
+        return held.signal;
+      },
+      release,
+      [Symbol.asyncDispose]: release,
+    };
+  }
+}

@@ -1,0 +1,215 @@
+/** What locks and registrations share: a value with a TTL that the client renews, and deletes when it is released or the client is closed. */
+import process from 'node:process';
+import { withAnySignal } from '../lib/signals/index.ts';
+import { FuturestoreError, hasErrorCode } from '../protocol/index.ts';
+import type { Operation, OperationResult } from '../protocol/index.ts';
+import { toOperationResult } from './answers.ts';
+import { CallbackTimer, CancelledError, isScheduled, Timers } from './base/index.ts';
+import type { ClientEnvironment, ClientLogger } from './base/index.ts';
+import type { Engine } from './engine.ts';
+import { toDelete } from './operations.ts';
+import type { ClientState } from './options.ts';
+import type { RequestSender } from './request-sender.ts';
+import type { RequestOptions } from './requests.ts';
+import type { Resolve } from './sealed/index.ts';
+
+export const defaultTtlMs = 10_000;
+const renewalsPerTtl = 4;
+
+interface Parts {
+  readonly environment: ClientEnvironment;
+  readonly engine: Engine;
+  readonly sender: RequestSender;
+  readonly logger: ClientLogger | undefined;
+  /** The client's default timeout. */
+  readonly timeoutMs: number | undefined;
+}
+
+/** A successful write. The TTL has started at some time after `sentMs`. */
+export interface Written extends OperationResult {
+  readonly sentMs: number;
+}
+
+/** The key no longer has the value that a write has expected. */
+export const isReplaced = (error: unknown): boolean =>
+  ['PRECONDITION_FAILED', 'ALREADY_SETTLED', 'NO_VALUE'].some((code) => hasErrorCode(error, code));
+
+/** The servers have not refused the request. */
+export const isUnanswered = (error: unknown): boolean =>
+  ['TIMED_OUT', 'UNAVAILABLE', 'OUTCOME_UNKNOWN'].some((code) => hasErrorCode(error, code));
+
+const mayHaveHappened = (error: unknown): boolean =>
+  hasErrorCode(error, 'OUTCOME_UNKNOWN') || Reflect.get(error as object, 'mayHaveHappened') === true;
+
+/** For writes that may safely be applied twice. */
+export async function untilKnown<Result>(write: () => Promise<Result>): Promise<Result> {
+  for (;;) {
+    try {
+      return await write();
+    } catch (error) {
+      if (!hasErrorCode(error, 'OUTCOME_UNKNOWN')) throw error;
+    }
+  }
+}
+
+/** All renewed keys of one client. */
+export class RenewedKeys {
+  readonly parts: Parts;
+  readonly timers: Timers;
+  readonly keys = new Set<RenewedKey>();
+  /** Why the client cannot connect, if the servers refuse its credential. */
+  refusal: FuturestoreError | undefined;
+  /** The client has closed itself, as after a revocation. */
+  hasFailed = false;
+  readonly #closed = new AbortController();
+  #rewinds = 0;
+
+  constructor(parts: Parts) {
+    this.parts = parts;
+    this.timers = new Timers(parts.environment);
+  }
+
+  /** Runs a call of `lock` or `register`. `work` gets a signal that is also aborted when the client is closed. */
+  async call<Result>(
+    signal: AbortSignal | undefined,
+    work: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    try {
+      return await withAnySignal([signal, this.#closed.signal], work);
+    } catch (error) {
+      if (error instanceof CancelledError) this.#closed.signal.throwIfAborted();
+      throw error;
+    }
+  }
+
+  /** Throws unless the policies allow these operations and a delete. They are checked before the condition, which never holds. */
+  async checkAllowed(key: string, more: readonly Operation[], options: () => RequestOptions): Promise<void> {
+    const operations = [toDelete(key, { ifRevision: Number.MAX_SAFE_INTEGER }), ...more];
+    try {
+      await untilKnown(() => this.parts.sender.write(operations, () => undefined, options()));
+    } catch (error) {
+      if (!isReplaced(error)) throw error;
+    }
+  }
+
+  warn(error: FuturestoreError): void {
+    const { logger } = this.parts;
+    if (logger === undefined) process.emitWarning(error.message, { code: 'FUTURESTORE_BACKGROUND_ERROR' });
+    else logger.warn({ err: error }, error.message);
+  }
+
+  changed(state: ClientState): void {
+    if (state.kind === 'closed' && !this.#closed.signal.aborted) {
+      this.hasFailed = true;
+      this.close(state.error);
+    }
+    if (state.kind === 'waiting' && state.lastError.code === 'UNAUTHENTICATED')
+      this.refusal = state.lastError;
+    if (state.kind !== 'connected') return;
+    this.refusal = undefined;
+    const { rewinds = 0 } = state;
+    if (rewinds > this.#rewinds) for (const key of this.keys) key.renewNow();
+    this.#rewinds = rewinds;
+  }
+
+  /** Call it before the engine closes, which then waits for the deletes like for any request. */
+  close(reason: FuturestoreError): void {
+    this.#closed.abort(reason);
+    for (const key of this.keys) void key.end(reason);
+  }
+}
+
+export class RenewedKey {
+  readonly #owner: RenewedKeys;
+  readonly #value: Resolve;
+  readonly #ttlMs: number;
+  readonly #ended = new AbortController();
+  #renewal: CallbackTimer | undefined;
+  /** The preconditions for deleting the value. Empty while the revision of the last write is unknown, and undefined if there was none. */
+  #ifOwn: Resolve['preconditions'] | undefined;
+  #deleted: Promise<void> | undefined;
+
+  /** `value` must not supersede, so that it fails if the key has another value. */
+  constructor(owner: RenewedKeys, value: Resolve, ttlMs: number) {
+    this.#owner = owner;
+    this.#value = value;
+    this.#ttlMs = ttlMs;
+    owner.keys.add(this);
+  }
+
+  /** Aborted by `end`. */
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  async write(operations: readonly Operation[], options: RequestOptions): Promise<Written> {
+    const { sender, environment } = this.#owner.parts;
+    const [before, sentMs] = [this.#ifOwn, environment.now()];
+    this.#ifOwn = {};
+    try {
+      const result = await sender.write(operations, toOperationResult, options);
+      this.#ifOwn = { ifRevision: result.revision };
+      return { ...result, sentMs };
+    } catch (error) {
+      if (!mayHaveHappened(error)) this.#ifOwn = before;
+      throw error;
+    }
+  }
+
+  /** Repeats a write until `end`, one at a time, and passes on each outcome. */
+  renew(
+    first: Written,
+    operations: readonly Operation[],
+    onOutcome: (outcome: Written | FuturestoreError) => void,
+  ): void {
+    const { timers } = this.#owner;
+    // With a timeout, a failure has a reason, and a write that has waited for long is replaced by one that proves more.
+    const options = { signal: this.signal, timeoutMs: Math.ceil(this.#ttlMs / 2) };
+    const scheduleAfter = (sentMs: number): void => {
+      if (!this.signal.aborted) timers.set(renewal, sentMs + this.#ttlMs / renewalsPerTtl);
+    };
+    const renewOnce = async (nowMs: number): Promise<void> => {
+      const outcome = await this.write(operations, options).catch((error: FuturestoreError) => error);
+      scheduleAfter(nowMs);
+      // The session was lost, perhaps in a restore.
+      if (hasErrorCode(outcome, 'OUTCOME_UNKNOWN')) this.renewNow();
+      if (!this.signal.aborted) onOutcome(outcome);
+    };
+    const renewal = new CallbackTimer((nowMs) => void renewOnce(nowMs));
+    this.#renewal = renewal;
+    scheduleAfter(first.sentMs);
+  }
+
+  /** Does nothing if a renewal is in progress. */
+  renewNow(): void {
+    if (this.#renewal !== undefined && isScheduled(this.#renewal)) this.#owner.timers.set(this.#renewal, 0);
+  }
+
+  /** Aborts the signal, and only then deletes the value. Never rejects, because the TTL ends the value anyway. */
+  end(reason: unknown): Promise<void> {
+    if (this.#renewal !== undefined) this.#owner.timers.clear(this.#renewal);
+    this.#ended.abort(reason);
+    this.#owner.keys.delete(this);
+    // A listener of the signal may have called this method.
+    return (this.#deleted ??= this.#delete());
+  }
+
+  release(): Promise<void> {
+    return this.end(new CancelledError(`${this.#value.key} was released`, false, undefined));
+  }
+
+  async #delete(): Promise<void> {
+    const [{ key }, preconditions] = [this.#value, this.#ifOwn];
+    if (preconditions === undefined || this.#owner.hasFailed) return;
+    const { sender, timeoutMs } = this.#owner.parts;
+    const options = { timeoutMs: Math.min(timeoutMs ?? Infinity, this.#ttlMs) };
+    try {
+      await sender.write([{ ...this.#value, preconditions }, toDelete(key)], () => undefined, options);
+    } catch (error) {
+      const isExpected = isReplaced(error) || isUnanswered(error) || hasErrorCode(error, 'CONNECTION_CLOSED');
+      const { code, message } = error as FuturestoreError;
+      if (!isExpected)
+        this.#owner.warn(new FuturestoreError(code, `${key} stays until its TTL ends: ${message}`));
+    }
+  }
+}
