@@ -74,6 +74,7 @@ export type { AnnouncedWait, WaitVerdict } from './announced-wait.ts';
 export type { BlockingOptions } from './blocking.ts';
 export type { TokenSource } from './connection/index.ts';
 export { Mirror } from './mirror.ts';
+export type { HeldKey, Ttls } from './mirror-renewals.ts';
 export type { MirrorPort, MirrorSource, MirrorState } from './mirror.ts';
 export { openTunnel, proxyProblem, requestRoute, shownProxy } from './connection/index.ts';
 export { connect, connectWithProfile } from './node-environment.ts';

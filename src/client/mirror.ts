@@ -3,16 +3,22 @@
  *
  * The mirror reads a subscription as fast as changes arrive, and stages them. They are committed together when the subscription reports that
  * they add up to the exact state of one revision. Until then, as during a reset or an outage, the mirror keeps its last state.
+ *
+ * Without local expiry, it also keeps the values that expire because of an outage (`MirrorRenewals`).
  */
 import { skippingPassesMax, timerMsMax, type Future, type Position } from '../protocol/index.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
 import type { ClientEnvironment } from './base/index.ts';
 import { MirrorClock } from './mirror-clock.ts';
+import { MirrorRenewals, type HeldKey, type Ttls } from './mirror-renewals.ts';
 import type { Subscription, SubscriptionWatcher } from './subscription.ts';
 
 /** A mirror's content at one moment. It never changes. */
 export interface MirrorState {
-  /** The futures that were resolved at `position`, by key, except those whose TTL has ended since. */
+  /**
+   * The futures that were resolved at `position`, by key, except those whose TTL has ended since. With `localExpiry: false`, it has those,
+   * and also the ones that have expired because of an outage, until their producers have had time to renew them.
+   */
   readonly values: ReadonlyMap<string, Future>;
   readonly position: Position;
   /** False while the client has no connection, or is catching up. */
@@ -46,6 +52,8 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   readonly #environment: MirrorPort['environment'];
   readonly #subscription: MirrorSource;
   readonly #clock: Clock;
+  /** Only without local expiry. */
+  readonly #renewals: MirrorRenewals | undefined;
   /** Aborted when the subscription ends. */
   readonly #ending = new AbortController();
   readonly #states = this.#generateStates();
@@ -58,7 +66,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   readonly #lapsedKeys = new Set<string>();
   /** How often the staged whole state has been checked for such keys. */
   #lapseChecks = 0;
-  /** The values at `#position`, including those that have expired since. */
+  /** The values at `#position`, including those that have expired since, and those that `#renewals` holds. */
   readonly #committed = new Map<string, Future>();
   #position: Position | undefined;
   #isCurrent = false;
@@ -73,8 +81,6 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   /** Settles as the subscription has ended, once `#hasEnded` is set. */
   readonly #following: Promise<void>;
   #hasEnded = false;
-  /** @internal For `futurestore sync`: the changes that lead to each new state, which show why a key has lost its value. */
-  onCommit: ((changes: ReadonlyMap<string, Future | undefined>, isWholeState: boolean) => void) | undefined;
 
   constructor(port: MirrorPort) {
     this.#environment = port.environment;
@@ -83,6 +89,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
       clock === undefined
         ? stoppedClock
         : new MirrorClock(port.environment, () => clock(this.#ending.signal));
+    this.#renewals = clock === undefined ? new MirrorRenewals(port.environment.now()) : undefined;
     this.#subscription = port.subscribe({
       fellBehind: () => this.#setCurrent(false),
       ended: () => this.#ending.abort(),
@@ -96,6 +103,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   get state(): MirrorState | undefined {
     const position = this.#position;
     if (position === undefined) return undefined;
+    this.#dropUnrenewed();
     const nowMs = this.#clock.nowMs;
     if (!this.#isStateOutdated && nowMs < this.#firstExpiryMs) return this.#state;
     const values = new Map<string, Future>();
@@ -115,6 +123,17 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   /** @internal Whether changes arrive as they happen. Unlike `isCurrent`, it stays true while an older server has yet to confirm a state. */
   get isLive(): boolean {
     return this.#subscription.isCurrent ?? this.#isCurrent;
+  }
+
+  /** @internal For `futurestore sync`: the keys whose values an earlier process has left in the files. Call it before the first state. */
+  inherit(ttls: Ttls): void {
+    this.#renewals?.inherit(ttls);
+  }
+
+  /** @internal The keys that have expired, and whose producers still have time. `state` lacks the inherited ones. */
+  heldKeys(): readonly HeldKey[] {
+    this.#dropUnrenewed();
+    return this.#renewals?.heldKeys() ?? [];
   }
 
   [Symbol.asyncIterator](): this {
@@ -149,7 +168,8 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
 
   async #changeOrExpiry(): Promise<void> {
     const environment = this.#environment;
-    const delayMs = Math.min(Math.ceil(this.#firstExpiryMs - this.#clock.nowMs), timerMsMax);
+    const dueInMs = this.#renewals?.firstEndInMs ?? this.#firstExpiryMs - this.#clock.nowMs;
+    const delayMs = Math.min(Math.ceil(dueInMs), timerMsMax);
     const timer = environment.setTimer(Math.max(1, delayMs), () => this.#wake?.());
     await new Promise<void>((resolve) => (this.#wake = resolve));
     this.#wake = undefined;
@@ -164,6 +184,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
         if (event.kind !== 'caught_up') this.#stage(event);
         else if (!this.#isStagingWholeState || (await this.#isWholeStateReady()))
           this.#commit(event.position);
+        this.#observe();
       }
     } finally {
       this.#hasEnded = true;
@@ -210,12 +231,15 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   }
 
   #commit(position: Position): void {
-    if (this.#isStagingWholeState) this.#committed.clear();
+    const renewals = this.#renewals;
+    renewals?.commit(this.#staged, this.#isStagingWholeState, this.#environment.now());
+    if (this.#isStagingWholeState)
+      for (const key of this.#committed.keys())
+        if (renewals?.isHeld(key) !== true) this.#committed.delete(key);
     for (const [key, future] of this.#staged) {
       if (future?.state === 'resolved') this.#committed.set(key, future);
-      else this.#committed.delete(key);
+      else if (renewals?.isHeld(key) !== true) this.#committed.delete(key);
     }
-    this.onCommit?.(this.#staged, this.#isStagingWholeState);
     if (this.#isStagingWholeState || this.#staged.size > 0) this.#markOutdated();
     this.#staged.clear();
     this.#isStagingWholeState = false;
@@ -226,9 +250,19 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   }
 
   #setCurrent(isCurrent: boolean): void {
-    if (this.#isCurrent === isCurrent) return;
+    if (this.#isCurrent !== isCurrent) this.#markOutdated();
     this.#isCurrent = isCurrent;
-    this.#markOutdated();
+    this.#observe();
+  }
+
+  #observe(): void {
+    this.#renewals?.observe(this.#isCurrent || this.isLive, this.#environment.now());
+  }
+
+  #dropUnrenewed(): void {
+    if (this.#renewals === undefined) return;
+    this.#observe();
+    for (const key of this.#renewals.takeEnded()) if (this.#committed.delete(key)) this.#markOutdated();
   }
 
   #markOutdated(): void {

@@ -106,7 +106,7 @@ export interface SubscribeOptions {
 }
 
 export interface MirrorOptions extends Pick<SubscribeOptions, 'signal'> {
-  /** False: a value stays until the servers report its expiry, so an outage drops none. Default: true. */
+  /** False: an outage drops no value, because the mirror then gives producers time to renew theirs. Default: true. */
   readonly localExpiry?: boolean;
 }
 

@@ -59,6 +59,23 @@ class Rig {
     const times = { changedAtMs: this.clusterMs, expiresAtMs: this.clusterMs + ttlMs };
     return { kind: 'future', key, revision, future: { ...futureOf(key, revision), ...times } };
   }
+
+  async outage(durationMs: number, accepted: Parameters<Rig['accept']>[0]): Promise<void> {
+    this.server.silent = true;
+    this.server.connection.break();
+    await this.world.advance(durationMs);
+    this.server.silent = false;
+    while (this.client.state.kind !== 'connected') await this.world.advance(100);
+    await this.accept(accepted);
+  }
+
+  /** With the heartbeats that keep a connection. */
+  async idle(seconds: number, revision: number): Promise<void> {
+    for (let second = 0; second < seconds; second += 1) {
+      await this.world.advance(1000);
+      if (second % 10 === 0) this.server.connection.sendFrame({ revision });
+    }
+  }
 }
 
 const shown = (state: MirrorState | undefined): string => {
@@ -68,6 +85,11 @@ const shown = (state: MirrorState | undefined): string => {
 };
 
 const pair = (revision: number): Change[] => [change('k/cert', revision), change('k/key', revision)];
+
+const expired = (key: string, revision: number): Change => {
+  const { value: _value, ...rest } = futureOf(key, revision);
+  return { kind: 'future', key, revision, future: { ...rest, state: 'expired' } };
+};
 
 const following = async (options?: ConstructorParameters<typeof Rig>[0]): Promise<Rig> => {
   const rig = new Rig(options);
@@ -166,10 +188,31 @@ describe('a mirror', () => {
     await rig.push(2, [rig.expiring('k/lease', 2, 5000)]);
     await rig.world.advance(6000);
     expect(rig.states.at(-1)).toBe('@2 k/cert=v1 k/key=v1 k/lease=v2');
-    const { value: _value, ...rest } = futureOf('k/lease', 3);
-    const future = { ...rest, state: 'expired' as const };
-    await rig.push(3, [{ kind: 'future', key: 'k/lease', revision: 3, future }]);
+    await rig.push(3, [expired('k/lease', 3)]);
     expect(rig.states.at(-1)).toBe('@3 k/cert=v1 k/key=v1');
+  });
+
+  // Promise: mirrors
+  test.each([
+    { reset: false, hasLoop: true },
+    { reset: true, hasLoop: true },
+    { reset: false, hasLoop: false },
+  ])('without local expiry, loses only a dead producer to an outage: %o', async ({ reset, hasLoop }) => {
+    const rig = new Rig({ localExpiry: false });
+    const latest = (): string | undefined => (hasLoop ? rig.states.at(-1) : shown(rig.mirror.state));
+    if (hasLoop) void rig.consume();
+    await rig.accept();
+    await rig.push(1, [rig.expiring('k/dead', 1, 9000), rig.expiring('k/live', 1, 9000)], { caughtUp: true });
+    await rig.outage(30_000, { revision: reset ? 0 : 1, reset });
+    await rig.push(2, [expired('k/dead', 2), expired('k/live', 2)], { caughtUp: true });
+    expect(latest()).toBe('@2 k/dead=v1 k/live=v1');
+    await rig.idle(10, 2);
+    await rig.push(3, [rig.expiring('k/live', 3, 60_000)]);
+    await rig.idle(13, 3);
+    expect(latest()).toBe('@3 k/dead=v1 k/live=v3');
+    await rig.idle(1, 3);
+    expect(latest()).toBe('@3 k/live=v3');
+    expect(rig.states.filter((state) => !state.includes('k/live'))).toEqual([]);
   });
 
   test.each(['behind pushes', 'for a leader'])(

@@ -4,7 +4,7 @@
  *
  * The mirror has no local expiry. Otherwise an outage, which also stops all renewals, would remove every value that has a TTL.
  */
-import type { Mirror, MirrorState } from '../../client/index.ts';
+import type { HeldKey, Mirror, MirrorState, Ttls } from '../../client/index.ts';
 import { pause } from '../../lib/waiting/index.ts';
 import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import type { FuturesClient } from '../command/environment.ts';
@@ -13,7 +13,6 @@ import { outageCheckMs, outageReporter } from '../command/outage-notice.ts';
 import type { CommandOutcome } from './change-command.ts';
 import { namedValues, nameOfKey, UnreadableValueError } from './named-values.ts';
 import { Retry, RunLimit } from './pacing.ts';
-import { Renewals, ttlsOf, type HeldKey } from './renewals.ts';
 import { CheckFailedError, type Target } from './target.ts';
 
 export interface SyncJob {
@@ -29,7 +28,7 @@ export interface SyncJob {
 const restMs = 500;
 /** How often an idle sync removes old directories. */
 const upkeepMs = 5_000;
-/** How often the files are updated while they keep an expired value. The end of that changes no state of the mirror. */
+/** How often the files are updated while they keep an expired value. If an earlier process wrote it, its end changes no state of the mirror. */
 const heldCheckMs = 1_000;
 
 const openMirror = ({ client, patterns, interruption }: SyncJob): Mirror =>
@@ -65,6 +64,13 @@ const refuseForgottenWildcard = async ({ patterns, target }: SyncJob): Promise<v
   );
 };
 
+const ttlsOf = (values: MirrorState['values'], held: readonly HeldKey[]): Ttls => {
+  const ttls = new Map(held.map(({ key, ttlMs }) => [key, ttlMs]));
+  for (const [key, { expiresAtMs, changedAtMs }] of values)
+    if (expiresAtMs !== undefined) ttls.set(key, expiresAtMs - changedAtMs);
+  return ttls;
+};
+
 /** Returns whether the files have changed. `isFirst`: no update of this process has succeeded yet. */
 const update = async (
   job: SyncJob,
@@ -74,10 +80,11 @@ const update = async (
 ): Promise<boolean> => {
   const { target, patterns, runCommand, report } = job;
   if (isFirst && values.size === 0) await refuseForgottenWildcard(job);
-  const kept = await target.read(new Set(held.map(({ key }) => nameOfKey(patterns, key))));
+  const inherited = held.filter(({ key }) => !values.has(key));
+  const kept = await target.read(new Set(inherited.map(({ key }) => nameOfKey(patterns, key))));
   const named = namedValues(patterns, values, kept);
   const hasChanged = await target.write(named, runCommand !== undefined);
-  await target.saveTtls(new Map([...ttlsOf(values), ...held.map(({ key, ttlMs }) => [key, ttlMs] as const)]));
+  await target.saveTtls(ttlsOf(values, held));
   if (!hasChanged) return false;
   const keys = named.size === 1 ? '1 key' : `${named.size} keys`;
   report(`wrote ${keys} to ${target.path}, at revision ${position.revision}`);
@@ -146,7 +153,6 @@ const problemReporter = ({ report }: SyncJob, ended: string): ((problem: string 
 class Following {
   readonly #job: SyncJob;
   readonly #mirror: Mirror;
-  readonly #renewals: Renewals;
   readonly #reportOutage: (isCurrent: boolean) => void;
   readonly #reportUnreadable: (problem: string | undefined) => void;
   readonly #commandRetry = new Retry();
@@ -157,11 +163,9 @@ class Following {
   #isFirstUpdate = true;
   #isHolding = false;
 
-  constructor(job: SyncJob, mirror: Mirror, renewals: Renewals) {
+  constructor(job: SyncJob, mirror: Mirror) {
     this.#job = job;
     this.#mirror = mirror;
-    this.#renewals = renewals;
-    mirror.onCommit = (changes, isWholeState) => renewals.commit(changes, isWholeState, performance.now());
     const consequence = `${job.target.path} stays as it is, and may be outdated`;
     this.#reportOutage = outageReporter(job.client, consequence, job.report);
     this.#reportUnreadable = problemReporter(job, 'all values are readable again');
@@ -196,9 +200,7 @@ class Following {
   }
 
   #observe(): void {
-    const { isLive } = this.#mirror;
-    this.#renewals.observe(isLive, performance.now());
-    this.#reportOutage(isLive);
+    this.#reportOutage(this.#mirror.isLive);
   }
 
   async #update(): Promise<void> {
@@ -206,7 +208,7 @@ class Following {
     this.#observe();
     const { state } = this.#mirror;
     if (state === undefined) return;
-    const held = this.#renewals.heldKeys();
+    const held = this.#mirror.heldKeys();
     this.#reportHeld(held);
     this.#updateAtMs = held.length === 0 ? Infinity : performance.now() + heldCheckMs;
     if (performance.now() >= this.#checkRetry.atMs) job.target.forgetFailedCheck();
@@ -250,8 +252,9 @@ class Following {
 export const syncContinuously = async (job: SyncJob): Promise<void> => {
   const ttls = await job.target.readTtls();
   const mirror = openMirror(job);
+  mirror.inherit(ttls);
   try {
-    await new Following(job, mirror, new Renewals(ttls, performance.now())).run();
+    await new Following(job, mirror).run();
   } catch (error) {
     if (!job.interruption.aborted) throw error;
   } finally {

@@ -13,6 +13,7 @@ import { lstat, mkdir, open, rename, rm } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { basename, dirname, extname, join } from 'node:path';
 import process from 'node:process';
+import type { Ttls } from '../../client/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { UsageError } from '../command/exit-codes.ts';
@@ -28,7 +29,6 @@ import {
 } from './files.ts';
 import type { Group } from './files.ts';
 import type { NamedValues } from './named-values.ts';
-import type { Ttls } from './renewals.ts';
 
 export interface Place {
   readonly path: string;

@@ -188,12 +188,25 @@ test('an expired value is also kept if a nearly full store deletes its key', asy
   expect(written).toEqual(['ab', 'abc']);
 });
 
-test('a restart that is short for the TTL keeps only a value that expires during it', async () => {
+// Promise: synced-files
+test('a value is kept if a short restart has cost its producer one renewal', async () => {
   const { written, send, outage } = await following(60_000);
-  await outage(4_000);
-  await send({ a: 'expired' }, 30_000);
-  await send({ b: 'expired' });
+  await passes(29_000);
+  await outage(9_000);
+  await send({}, 21_000);
+  await send({ a: 'expired', b: 'expired' }, 10_000);
+  await send({ a: 'resolved' }, 42_000);
+  expect(written).toEqual(['ab']);
+  await passes(4_000);
   expect(written).toEqual(['ab', 'a']);
+});
+
+test('a move to another server delays no expiry', async () => {
+  const { written, send, outage } = await following();
+  await outage(900);
+  await send({}, 13_000);
+  await send({ a: 'expired' });
+  expect(written).toEqual(['ab', 'b']);
 });
 
 test("further outages neither use up the producers' time, nor start it again", async () => {

@@ -1,8 +1,12 @@
 /**
- * Decides which expired values `futurestore sync` keeps in its files. An outage stops all renewals, so when the servers
+ * Decides which expired values a mirror without local expiry keeps. An outage stops all renewals, so when the servers
  * return, the values of healthy producers expire. Such a value stays until its producer has had time to publish it again.
+ *
+ * Even a short outage can cost a renewal, and the value then expires long after it. With a TTL of 60 s, renewed every 35 s:
+ *
+ *     0 s renewed    30-39 s outage    35 s renewal fails    60 s expired, and kept    70 s renewed
  */
-import type { Future } from '../../protocol/index.ts';
+import type { Future } from '../protocol/index.ts';
 
 /** The TTL in milliseconds of each key that has one. */
 export type Ttls = ReadonlyMap<string, number>;
@@ -24,9 +28,6 @@ const lateMsMin = 2_000;
 /** A store that is more than half full deletes expired keys by itself. A later deletion is deliberate. */
 const evictionMsMax = 2_000;
 
-/** The shortest gap that explains an expiry after it. A producer has half a TTL to spare, and may need twice the gap to reconnect. */
-const harmfulGapMs = (ttlMs: number): number => Math.max(gapMsMin, Math.min(ttlMs / 4, reconnectMs));
-
 interface Expiring {
   readonly ttlMs: number;
   /** Absent if an earlier process has written the value. */
@@ -42,41 +43,59 @@ interface Expiring {
 /** By key. Undefined stands for a deletion. */
 type Changes = ReadonlyMap<string, Future | undefined>;
 
-export const ttlsOf = (values: ReadonlyMap<string, Future>): Ttls => {
-  const ttls = new Map<string, number>();
-  for (const [key, { expiresAtMs, changedAtMs }] of values)
-    if (expiresAtMs !== undefined) ttls.set(key, expiresAtMs - changedAtMs);
-  return ttls;
-};
-
-export class Renewals {
+export class MirrorRenewals {
   readonly #keys = new Map<string, Expiring>();
   #isLive = false;
   #observedAtMs: number;
   /** For how long the mirror has been live in all. Producers can renew only in that time. */
   #uptimeMs = 0;
+  /** No held key ends before this uptime. */
+  #firstEndMs = Infinity;
   #gapMs = 0;
   /** Since the last state. */
   #longestGapMs = 0;
 
-  /** `written`: what an earlier process has left in the files. */
-  constructor(written: Ttls, nowMs: number) {
+  constructor(nowMs: number) {
     this.#observedAtMs = nowMs;
-    for (const [key, ttlMs] of written) this.#keys.set(key, { ttlMs, seenAtMs: nowMs });
   }
 
-  /** The keys that have expired, and whose producers still have time. */
+  /** The least time until `takeEnded` has a key. */
+  get firstEndInMs(): number {
+    // Also during a gap, whose end need not change the state. A short rest would then wake the reader again and again.
+    return Math.max(this.#firstEndMs - this.#uptimeMs, this.#isLive ? 0 : gapMsMin);
+  }
+
+  /** Adds the keys that an earlier process has seen. */
+  inherit(ttls: Ttls): void {
+    for (const [key, ttlMs] of ttls) this.#keys.set(key, { ttlMs, seenAtMs: this.#observedAtMs });
+  }
+
+  /** Whether the key has expired, and its producer still has time. */
+  isHeld(key: string): boolean {
+    return this.#keys.get(key)?.expiredAtMs !== undefined;
+  }
+
   heldKeys(): readonly HeldKey[] {
     const held: HeldKey[] = [];
-    for (const [key, { ttlMs, expiredAtMs, graceEndMs = 0 }] of this.#keys) {
-      if (expiredAtMs === undefined) continue;
-      if (graceEndMs > this.#uptimeMs) held.push({ key, ttlMs, leftMs: graceEndMs - this.#uptimeMs });
-      else this.#keys.delete(key);
-    }
+    for (const [key, { ttlMs, expiredAtMs, graceEndMs = 0 }] of this.#keys)
+      if (expiredAtMs !== undefined) held.push({ key, ttlMs, leftMs: graceEndMs - this.#uptimeMs });
     return held;
   }
 
-  /** Call it at least once a second. */
+  /** Forgets the held keys whose time is over, and returns them. */
+  takeEnded(): readonly string[] {
+    if (this.#uptimeMs < this.#firstEndMs) return [];
+    const ended: string[] = [];
+    this.#firstEndMs = Infinity;
+    for (const { key, leftMs } of this.heldKeys()) {
+      if (leftMs > 0) this.#firstEndMs = Math.min(this.#firstEndMs, this.#uptimeMs + leftMs);
+      else ended.push(key);
+    }
+    for (const key of ended) this.#keys.delete(key);
+    return ended;
+  }
+
+  /** Call it whenever `isLive` may have changed, and before asking for times. */
   observe(isLive: boolean, nowMs: number): void {
     const elapsedMs = nowMs - this.#observedAtMs;
     if (this.#isLive) this.#uptimeMs += elapsedMs;
@@ -89,18 +108,18 @@ export class Renewals {
   /** Call it with the changes that lead to each state of the mirror. A whole state omits deleted keys. */
   commit(changes: Changes, isWholeState: boolean, nowMs: number): void {
     this.observe(/* isLive */ true, nowMs);
-    const gapMs = this.#hasLateExpiry(changes) ? Infinity : this.#longestGapMs;
+    const isAfterGap = this.#longestGapMs >= gapMsMin || this.#hasLateExpiry(changes);
     [this.#gapMs, this.#longestGapMs] = [0, 0];
     for (const [key, future] of changes) if (future?.state === 'resolved') this.#resolved(key, future, nowMs);
     // A key that had already expired gets no more time, or repeated outages would keep it for ever.
-    if (gapMs >= gapMsMin)
+    if (isAfterGap)
       for (const entry of this.#keys.values())
-        if (entry.expiredAtMs === undefined && gapMs >= harmfulGapMs(entry.ttlMs)) this.#startGrace(entry);
-    for (const [key, future] of changes) this.#checkEnd(key, future, gapMs >= gapMsMin, nowMs);
+        if (entry.expiredAtMs === undefined)
+          entry.graceEndMs = this.#uptimeMs + Math.min(entry.ttlMs + reconnectMs, graceMsMax);
+    for (const [key, future] of changes) this.#checkEnd(key, future, isAfterGap, nowMs);
     if (isWholeState)
       for (const [key, { expiredAtMs }] of this.#keys)
-        if (expiredAtMs === undefined && !changes.has(key))
-          this.#checkEnd(key, undefined, gapMs >= gapMsMin, nowMs);
+        if (expiredAtMs === undefined && !changes.has(key)) this.#checkEnd(key, undefined, isAfterGap, nowMs);
   }
 
   #resolved(key: string, { revision, expiresAtMs, changedAtMs }: Future, nowMs: number): void {
@@ -113,21 +132,17 @@ export class Renewals {
   #checkEnd(key: string, future: Future | undefined, isAfterGap: boolean, nowMs: number): void {
     const entry = this.#keys.get(key);
     if (entry === undefined || future?.state === 'resolved') return;
-    const { expiredAtMs, seenAtMs, ttlMs } = entry;
+    const { expiredAtMs, seenAtMs, ttlMs, graceEndMs = 0 } = entry;
     const mayBeEvicted =
       expiredAtMs === undefined
         ? isAfterGap && nowMs >= seenAtMs + ttlMs
         : nowMs - expiredAtMs < evictionMsMax;
     const hasExpired = future === undefined ? mayBeEvicted : future.state === 'expired';
-    if (!hasExpired) this.#keys.delete(key);
-    else if (expiredAtMs === undefined) {
-      entry.expiredAtMs = nowMs;
-      if (isAfterGap) this.#startGrace(entry);
+    if (!hasExpired || graceEndMs <= this.#uptimeMs) this.#keys.delete(key);
+    else {
+      entry.expiredAtMs ??= nowMs;
+      this.#firstEndMs = Math.min(this.#firstEndMs, graceEndMs);
     }
-  }
-
-  #startGrace(entry: Expiring): void {
-    entry.graceEndMs = this.#uptimeMs + Math.min(entry.ttlMs + reconnectMs, graceMsMax);
   }
 
   #hasLateExpiry(changes: Changes): boolean {
