@@ -78,7 +78,11 @@ export class Locks {
     const { sender, environment, timeoutMs: defaultTimeoutMs } = this.#owner.parts;
     const { timeoutMs = defaultTimeoutMs } = options;
     const endMs = environment.now() + (timeoutMs ?? Infinity);
-    const call = { key, ttlMs: options.ttlMs ?? defaultTtlMs, obstacle: 'this client is also waiting for it' };
+    const call = {
+      key,
+      ttlMs: options.ttlMs ?? defaultTtlMs,
+      obstacle: 'this client is also waiting for it',
+    };
     const queue = this.#queues.get(key) ?? new Set();
     const isFirst = new AbortController();
     if (queue.size === 0) isFirst.abort();
@@ -98,7 +102,10 @@ export class Locks {
           if (!(error instanceof CancelledError)) throw error;
           if (cancelled.aborted)
             throw new CancelledError(`the wait for the lock ${key} was cancelled`, false, cancelled.reason);
-          throw new TimedOutError(`the lock ${key} was not won within ${timeoutMs} ms: ${call.obstacle}`, false);
+          throw new TimedOutError(
+            `the lock ${key} was not won within ${timeoutMs} ms: ${call.obstacle}`,
+            false,
+          );
         }
       });
     } finally {
@@ -111,7 +118,7 @@ export class Locks {
 
   async #win(call: Call, signal: AbortSignal, remaining: () => RequestOptions): Promise<Lock> {
     const { key, ttlMs } = call;
-    for (let lateAnswers = 0; lateAnswers < lateAnswersMax; ) {
+    for (let lateAnswers = 0; lateAnswers < lateAnswersMax;) {
       await this.#untilFree(call, signal);
       const value = this.#newValue(call);
       const held = new RenewedKey(this.#owner, value, ttlMs);
@@ -200,7 +207,8 @@ export class Locks {
       if (isLost()) return;
       cause = outcome instanceof Error ? outcome : undefined;
       if (!(outcome instanceof Error)) trust(outcome);
-      else if (isReplaced(outcome)) lose('PRECONDITION_FAILED', 'its key was deleted or replaced, or has expired');
+      else if (isReplaced(outcome))
+        lose('PRECONDITION_FAILED', 'its key was deleted or replaced, or has expired');
     });
     // A program that has lost its lock in an outage must be able to exit without waiting for the servers.
     const release = async (): Promise<void> =>

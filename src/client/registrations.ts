@@ -45,7 +45,9 @@ export async function register(
     });
 
   const report = (cause: FuturestoreError): void => {
-    const error = new FuturestoreError(cause.code, `${key} is not kept registered: ${cause.message}`, { cause });
+    const error = new FuturestoreError(cause.code, `${key} is not kept registered: ${cause.message}`, {
+      cause,
+    });
     if (options.onError) options.onError(error);
     else owner.warn(error);
   };

@@ -42,7 +42,7 @@ class Stage {
       policies: { ...policies, denied: verb === undefined ? [] : [{ deny: [verb], on: '**' }] },
       bindings: [...bindings, { realm: agentRealm, principal: nameOf(agent), policies: ['denied'] }],
     };
-    await this.admin.applyPolicies(Buffer.from(JSON.stringify(document)));
+    await this.admin.applyPolicies(Buffer.from(JSON.stringify(document)), { force: true });
   }
 }
 
@@ -52,7 +52,11 @@ const staged = (play: (stage: Stage) => Promise<void>) => async (): Promise<void
     const { world } = stage;
     world.begin();
     const played = watch(stage.admin.clock().then(() => play(stage)));
-    while (played.state === 'pending' && world.time.nowMs < 200_000 && world.runUntil(world.time.nowMs + 100));
+    while (
+      played.state === 'pending' &&
+      world.time.nowMs < 200_000 &&
+      world.runUntil(world.time.nowMs + 100)
+    );
     return { outcome: played, failure: world.failure };
   });
   if (outcome.error !== undefined) throw outcome.error;
@@ -67,115 +71,150 @@ const valueOf = async (client: Client): Promise<string | undefined> => {
 
 // Promise: locks
 describe('a lock', () => {
-  test('excludes callers with one client or certificate, is handed over at once, and nobody polls', staged(async (stage) => {
-    const [one, other] = [stage.start(1).client, stage.start(1).client];
-    let lock = await one.lock(key, { ttlMs: hourMs });
-    const won: Lock[] = [];
-    for (const client of [one, one, other]) void client.lock(key).then((next) => won.push(next));
-    await stage.sleep(1000);
-    const { index } = stage.world.state;
-    await stage.sleep(ttlMs);
-    expect(stage.world.state.index).toBe(index);
-    for (let round = 0; round < 3; round += 1) {
-      expect(won).toEqual([]);
-      await lock[Symbol.asyncDispose]();
-      await stage.sleep(200);
-      expect(lock.signal.reason).toMatchObject({ code: 'CANCELLED' });
-      expect(won[0]?.generation).toBeGreaterThan(lock.generation);
-      lock = won.shift() ?? expect.unreachable();
-    }
-  }));
+  test(
+    'excludes callers with one client or certificate, is handed over at once, and nobody polls',
+    staged(async (stage) => {
+      const [one, other] = [stage.start(1).client, stage.start(1).client];
+      let lock = await one.lock(key, { ttlMs: hourMs });
+      const won: Lock[] = [];
+      for (const client of [one, one, other]) void client.lock(key).then((next) => won.push(next));
+      await stage.sleep(1000);
+      const { index } = stage.world.state;
+      await stage.sleep(ttlMs);
+      expect(stage.world.state.index).toBe(index);
+      for (let round = 0; round < 3; round += 1) {
+        expect(won).toEqual([]);
+        await lock[Symbol.asyncDispose]();
+        await stage.sleep(200);
+        expect(lock.signal.reason).toMatchObject({ code: 'CANCELLED' });
+        expect(won[0]?.generation).toBeGreaterThan(lock.generation);
+        lock = won.shift() ?? expect.unreachable();
+      }
+    }),
+  );
 
-  test('excludes claims, even by its holder’s name', staged(async (stage) => {
-    const { client, agent } = stage.start(1);
-    await client.lock(key);
-    for (const options of [{}, { as: nameOf(agent) }]) expect((await client.claim(key, options)).won).toBe(false);
-  }));
+  test(
+    'excludes claims, even by its holder’s name',
+    staged(async (stage) => {
+      const { client, agent } = stage.start(1);
+      await client.lock(key);
+      for (const options of [{}, { as: nameOf(agent) }])
+        expect((await client.claim(key, options)).won).toBe(false);
+    }),
+  );
 
-  test('is aborted with the reason before the next caller wins, and stays lost', staged(async (stage) => {
-    const holder = stage.start(1);
-    const { signal, release } = await holder.client.lock(key);
-    await stage.sleep(2 * ttlMs);
-    expect(signal.aborted).toBe(false);
-    stage.cutOff(holder);
-    const next = await stage.start(2).client.lock(key);
-    expect(signal.reason).toMatchObject({ code: 'TIMED_OUT', message: expect.stringContaining('not renewed') });
-    const { nowMs } = stage.world.time;
-    await release();
-    expect(stage.world.time.nowMs).toBe(nowMs);
-    stage.world.agentNetwork.unblockAll();
-    await stage.sleep(2 * ttlMs);
-    expect(next.signal.aborted).toBe(false);
-    await next.release();
-    await stage.sleep(ttlMs / 2);
-    expect(await valueOf(stage.admin)).toBeUndefined();
-  }));
+  test(
+    'is aborted with the reason before the next caller wins, and stays lost',
+    staged(async (stage) => {
+      const holder = stage.start(1);
+      const { signal, release } = await holder.client.lock(key);
+      await stage.sleep(2 * ttlMs);
+      expect(signal.aborted).toBe(false);
+      stage.cutOff(holder);
+      const next = await stage.start(2).client.lock(key);
+      expect(signal.reason).toMatchObject({
+        code: 'TIMED_OUT',
+        message: expect.stringContaining('not renewed'),
+      });
+      const { nowMs } = stage.world.time;
+      await release();
+      expect(stage.world.time.nowMs).toBe(nowMs);
+      stage.world.agentNetwork.unblockAll();
+      await stage.sleep(2 * ttlMs);
+      expect(next.signal.aborted).toBe(false);
+      await next.release();
+      await stage.sleep(ttlMs / 2);
+      expect(await valueOf(stage.admin)).toBeUndefined();
+    }),
+  );
 
   test.each([
     ['deleted', (admin: Client) => admin.delete(key), undefined],
     ['replaced', (admin: Client) => admin.resolve(key, 'other', { supersede: true }), 'other'],
     ['expired', (admin: Client) => admin.touch(key, 1), undefined],
-  ])('is aborted by the next renewal after its key was %s', (_, change, value) => staged(async (stage) => {
-    const lock = await stage.start(1).client.lock(key);
-    await change(stage.admin);
-    await stage.sleep(ttlMs / 4 + 200);
-    expect(lock.signal.reason).toMatchObject({ code: 'PRECONDITION_FAILED' });
-    await lock.release();
-    expect(await valueOf(stage.admin)).toBe(value);
-  })());
+  ])('is aborted by the next renewal after its key was %s', (_, change, value) =>
+    staged(async (stage) => {
+      const lock = await stage.start(1).client.lock(key);
+      await change(stage.admin);
+      await stage.sleep(ttlMs / 4 + 200);
+      expect(lock.signal.reason).toMatchObject({ code: 'PRECONDITION_FAILED' });
+      await lock.release();
+      expect(await valueOf(stage.admin)).toBe(value);
+    })(),
+  );
 
-  test('is aborted as soon as a paused process looks at it', staged(async (stage) => {
-    const { client, life } = stage.start(1);
-    const lock = await client.lock(key);
-    stage.world.time.stop(life);
-    await stage.start(2).client.lock(key);
-    expect(lock.signal.aborted).toBe(true);
-  }));
+  test(
+    'is aborted as soon as a paused process looks at it',
+    staged(async (stage) => {
+      const { client, life } = stage.start(1);
+      const lock = await client.lock(key);
+      stage.world.time.stop(life);
+      await stage.start(2).client.lock(key);
+      expect(lock.signal.aborted).toBe(true);
+    }),
+  );
 
-  test('is waited for until a timeout, a signal or close, and those calls leave nothing behind', staged(async (stage) => {
-    const holder = stage.start(1);
-    const lock = await holder.client.lock(key);
-    const [{ client }, closing, controller] = [stage.start(2), stage.start(2).client, new AbortController()];
-    const errorOf = (caller: Client, options: LockOptions) => caller.lock(key, options).catch((error: unknown) => error);
-    const errors = Promise.all([
-      errorOf(client, { timeoutMs: 500 }),
-      errorOf(client, { timeoutMs: 300 }),
-      errorOf(client, { signal: controller.signal }),
-      errorOf(closing, {}),
-    ]);
-    await stage.sleep(1000);
-    controller.abort('enough');
-    await closing.close();
-    expect(await errors).toMatchObject([
-      { code: 'TIMED_OUT', message: expect.stringContaining(`held by agents:${nameOf(holder.agent)}`) },
-      { code: 'TIMED_OUT' },
-      { code: 'CANCELLED', cause: 'enough' },
-      { code: 'CONNECTION_CLOSED' },
-    ]);
-    await lock.release();
-    // One of these ends while its write is on the way.
-    for (let timeoutMs = 1; timeoutMs < 120; timeoutMs += 2) {
-      await client.lock(key, { timeoutMs }).then(({ release }) => release(), () => undefined);
-      await stage.sleep(200);
-      expect(await valueOf(stage.admin)).toBeUndefined();
-    }
-  }));
+  test(
+    'is waited for until a timeout, a signal or close, and those calls leave nothing behind',
+    staged(async (stage) => {
+      const holder = stage.start(1);
+      const lock = await holder.client.lock(key);
+      const [{ client }, closing, controller] = [
+        stage.start(2),
+        stage.start(2).client,
+        new AbortController(),
+      ];
+      const errorOf = (caller: Client, options: LockOptions) =>
+        caller.lock(key, options).catch((error: unknown) => error);
+      const errors = Promise.all([
+        errorOf(client, { timeoutMs: 500 }),
+        errorOf(client, { timeoutMs: 300 }),
+        errorOf(client, { signal: controller.signal }),
+        errorOf(closing, {}),
+      ]);
+      await stage.sleep(1000);
+      controller.abort('enough');
+      await closing.close();
+      expect(await errors).toMatchObject([
+        { code: 'TIMED_OUT', message: expect.stringContaining(`held by agents:${nameOf(holder.agent)}`) },
+        { code: 'TIMED_OUT' },
+        { code: 'CANCELLED', cause: 'enough' },
+        { code: 'CONNECTION_CLOSED' },
+      ]);
+      await lock.release();
+      // One of these ends while its write is on the way.
+      for (let timeoutMs = 1; timeoutMs < 120; timeoutMs += 2) {
+        await client.lock(key, { timeoutMs }).then(
+          ({ release }) => release(),
+          () => undefined,
+        );
+        await stage.sleep(200);
+        expect(await valueOf(stage.admin)).toBeUndefined();
+      }
+    }),
+  );
 
-  test('is refused with a TTL that is shorter than a write', staged(async ({ admin }) => {
-    await expect(admin.lock(key, { ttlMs: 2 })).rejects.toThrow('use a longer TTL');
-  }));
+  test(
+    'is refused with a TTL that is shorter than a write',
+    staged(async ({ admin }) => {
+      await expect(admin.lock(key, { ttlMs: 2 })).rejects.toThrow('use a longer TTL');
+    }),
+  );
 
-  test('waits after a restore until an earlier holder has given up, and only then', staged(async (stage) => {
-    const [holder, { client }] = [stage.start(1), stage.start(2)];
-    const snapshot = await saveSnapshot(client);
-    const { signal, generation } = await holder.client.lock(key);
-    stage.cutOff(holder);
-    stage.world.restore(snapshot);
-    await expect(client.lock(key, { timeoutMs: ttlMs / 2 })).rejects.toThrow('the store was restored');
-    const next = await client.lock(key);
-    expect([signal.aborted, next.generation > generation]).toEqual([true, true]);
-    await client.lock('locks/other', { timeoutMs: 500 });
-  }));
+  test(
+    'waits after a restore until an earlier holder has given up, and only then',
+    staged(async (stage) => {
+      const [holder, { client }] = [stage.start(1), stage.start(2)];
+      const snapshot = await saveSnapshot(client);
+      const { signal, generation } = await holder.client.lock(key);
+      stage.cutOff(holder);
+      stage.world.restore(snapshot);
+      await expect(client.lock(key, { timeoutMs: ttlMs / 2 })).rejects.toThrow('the store was restored');
+      const next = await client.lock(key);
+      expect([signal.aborted, next.generation > generation]).toEqual([true, true]);
+      await client.lock('locks/other', { timeoutMs: 500 });
+    }),
+  );
 
   test('does not mistake a later holder for itself when a cold backup uses its generation again', async () => {
     const site = await Site.start();
@@ -192,93 +231,123 @@ describe('a lock', () => {
 });
 
 describe('a registration', () => {
-  test('keeps one generation, and comes back after a deletion and after an outage', staged(async (stage) => {
-    const program = stage.start(1);
-    const onError = vi.fn<(error: Error) => void>();
-    await stage.admin.resolve(key, 'predecessor');
-    await program.client.register(key, { json: 1 }, { sensitive: true, onError });
-    await stage.sleep(2 * ttlMs);
-    expect(await stage.admin.get(key)).toMatchObject({ state: 'resolved', generation: 2, sensitive: true });
-    await stage.admin.delete(key);
-    await stage.sleep(ttlMs / 4 + 200);
-    expect(await valueOf(stage.admin)).toBe('1');
-    stage.cutOff(program);
-    await stage.sleep(3 * ttlMs);
-    expect(await valueOf(stage.admin)).toBeUndefined();
-    stage.world.agentNetwork.unblockAll();
-    await stage.admin.await(key);
-    expect(onError).not.toHaveBeenCalled();
-  }));
+  test(
+    'keeps one generation, and comes back after a deletion and after an outage',
+    staged(async (stage) => {
+      const program = stage.start(1);
+      const onError = vi.fn<(error: Error) => void>();
+      await stage.admin.resolve(key, 'predecessor');
+      await program.client.register(key, { json: 1 }, { sensitive: true, onError });
+      await stage.sleep(2 * ttlMs);
+      expect(await stage.admin.get(key)).toMatchObject({ state: 'resolved', generation: 2, sensitive: true });
+      await stage.admin.delete(key);
+      await stage.sleep(ttlMs / 4 + 200);
+      expect(await valueOf(stage.admin)).toBe('1');
+      stage.cutOff(program);
+      await stage.sleep(3 * ttlMs);
+      expect(await valueOf(stage.admin)).toBeUndefined();
+      stage.world.agentNetwork.unblockAll();
+      await stage.admin.await(key);
+      expect(onError).not.toHaveBeenCalled();
+    }),
+  );
 
-  test('is written again right after a restore, however long its TTL is', staged(async (stage) => {
-    const { client } = stage.start(1);
-    const snapshot = await saveSnapshot(client);
-    await client.register(key, 'web1', { ttlMs: hourMs });
-    stage.world.restore(snapshot);
-    await stage.start(2).client.await(key, { timeoutMs: 15_000 });
-  }));
+  test(
+    'is written again right after a restore, however long its TTL is',
+    staged(async (stage) => {
+      const { client } = stage.start(1);
+      const snapshot = await saveSnapshot(client);
+      await client.register(key, 'web1', { ttlMs: hourMs });
+      stage.world.restore(snapshot);
+      await stage.start(2).client.await(key, { timeoutMs: 15_000 });
+    }),
+  );
 
-  test.each(['web1', 'web2'])('leaves a successor’s value %s alone at its release', (value) => staged(async (stage) => {
-    const first = await stage.start(1).client.register(key, 'web1');
-    const second = await stage.start(1).client.register(key, value);
-    await first.release();
-    expect(await valueOf(stage.admin)).toBe(value);
-    await second[Symbol.asyncDispose]();
-    await stage.sleep(ttlMs);
-    expect(await stage.admin.get(key)).toBeUndefined();
-  })());
-
-  test('reports a refusal that lasts once, and continues when it is over', staged(async (stage) => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-    const program = stage.start(1);
-    await program.client.register(key, 'web1');
-    for (const [forMs, warnings] of [[ttlMs / 4, 0], [2 * ttlMs, 1], [ttlMs, 2]] as const) {
-      await stage.deny(program, 'resolve');
-      await stage.sleep(forMs);
-      await stage.deny(program);
+  test.each(['web1', 'web2'])('leaves a successor’s value %s alone at its release', (value) =>
+    staged(async (stage) => {
+      const first = await stage.start(1).client.register(key, 'web1');
+      const second = await stage.start(1).client.register(key, value);
+      await first.release();
+      expect(await valueOf(stage.admin)).toBe(value);
+      await second[Symbol.asyncDispose]();
       await stage.sleep(ttlMs);
-      expect(warn).toHaveBeenCalledTimes(warnings);
-      expect(await valueOf(stage.admin)).toBe('web1');
-    }
-    expect(warn.mock.lastCall?.[0]).toContain(`may not resolve ${key}`);
-  }));
+      expect(await stage.admin.get(key)).toBeUndefined();
+    })(),
+  );
 
-  test('reports another program with its key, and a revocation', staged(async (stage) => {
-    const program = stage.start(1);
-    const errors: string[] = [];
-    await program.client.register(key, 'web1', { onError: ({ message }) => errors.push(message) });
-    await stage.start(2).client.register(key, 'web2', { onError: () => undefined });
-    await stage.sleep(2 * ttlMs);
-    await stage.admin.revoke({ kind: 'principal', realm: agentRealm, name: nameOf(program.agent) });
-    await stage.sleep(2000);
-    expect(errors).toEqual([expect.stringContaining('its own key'), expect.stringContaining('revoked')]);
-  }));
+  test(
+    'reports a refusal that lasts once, and continues when it is over',
+    staged(async (stage) => {
+      const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+      const program = stage.start(1);
+      await program.client.register(key, 'web1');
+      for (const [forMs, warnings] of [
+        [ttlMs / 4, 0],
+        [2 * ttlMs, 1],
+        [ttlMs, 2],
+      ] as const) {
+        await stage.deny(program, 'resolve');
+        await stage.sleep(forMs);
+        await stage.deny(program);
+        await stage.sleep(ttlMs);
+        expect(warn).toHaveBeenCalledTimes(warnings);
+        expect(await valueOf(stage.admin)).toBe('web1');
+      }
+      expect(warn.mock.lastCall?.[0]).toContain(`may not resolve ${key}`);
+    }),
+  );
 
-  test('cannot be sealed', staged(async ({ admin }) => {
-    await expect(admin.register(key, 'secret', { sealedFor: 'web1' } as object)).rejects.toThrow('cannot be sealed');
-  }));
+  test(
+    'reports another program with its key, and a revocation',
+    staged(async (stage) => {
+      const program = stage.start(1);
+      const errors: string[] = [];
+      await program.client.register(key, 'web1', { onError: ({ message }) => errors.push(message) });
+      await stage.start(2).client.register(key, 'web2', { onError: () => undefined });
+      await stage.sleep(2 * ttlMs);
+      await stage.admin.revoke({ kind: 'principal', realm: agentRealm, name: nameOf(program.agent) });
+      await stage.sleep(2000);
+      expect(errors).toEqual([expect.stringContaining('its own key'), expect.stringContaining('revoked')]);
+    }),
+  );
+
+  test(
+    'cannot be sealed',
+    staged(async ({ admin }) => {
+      await expect(admin.register(key, 'secret', { sealedFor: 'web1' } as object)).rejects.toThrow(
+        'cannot be sealed',
+      );
+    }),
+  );
 });
 
-test('close releases locks and registrations', staged(async (stage) => {
-  const { client } = stage.start(1);
-  const { signal } = await client.lock(key);
-  await client.register('locks/address', 'web1');
-  await client.close();
-  expect(signal.reason).toMatchObject({ code: 'CONNECTION_CLOSED' });
-  expect((await stage.admin.list('locks/*')).futures).toEqual([]);
-  await expect(client.lock(key)).rejects.toMatchObject({ code: 'CONNECTION_CLOSED' });
-  await expect(client.register(key, 'web1')).rejects.toMatchObject({ code: 'CONNECTION_CLOSED' });
-}));
+test(
+  'close releases locks and registrations',
+  staged(async (stage) => {
+    const { client } = stage.start(1);
+    const { signal } = await client.lock(key);
+    await client.register('locks/address', 'web1');
+    await client.close();
+    expect(signal.reason).toMatchObject({ code: 'CONNECTION_CLOSED' });
+    expect((await stage.admin.list('locks/*')).futures).toEqual([]);
+    await expect(client.lock(key)).rejects.toMatchObject({ code: 'CONNECTION_CLOSED' });
+    await expect(client.register(key, 'web1')).rejects.toMatchObject({ code: 'CONNECTION_CLOSED' });
+  }),
+);
 
-test('a missing verb fails the call, also while another caller holds the lock', staged(async (stage) => {
-  const program = stage.start(1);
-  const { client } = program;
-  await stage.admin.lock(key);
-  for (const verb of ['subscribe', 'resolve', 'touch', 'delete']) {
-    await stage.deny(program, verb);
-    await stage.sleep(500);
-    await expect(client.lock(key)).rejects.toThrow(`may not ${verb}`);
-    if (verb === 'resolve' || verb === 'delete') await expect(client.register('a', 'b')).rejects.toThrow(`may not ${verb}`);
-  }
-  expect(await stage.admin.get('a')).toBeUndefined();
-}));
+test(
+  'a missing verb fails the call, also while another caller holds the lock',
+  staged(async (stage) => {
+    const program = stage.start(1);
+    const { client } = program;
+    await stage.admin.lock(key);
+    for (const verb of ['subscribe', 'resolve', 'touch', 'delete']) {
+      await stage.deny(program, verb);
+      await stage.sleep(500);
+      await expect(client.lock(key)).rejects.toThrow(`may not ${verb}`);
+      if (verb === 'resolve' || verb === 'delete')
+        await expect(client.register('a', 'b')).rejects.toThrow(`may not ${verb}`);
+    }
+    expect(await stage.admin.get('a')).toBeUndefined();
+  }),
+);

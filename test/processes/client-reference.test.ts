@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { blocksOf, examplesOf, matches } from '../support/documented-output.ts';
 import { proseOf } from '../support/markdown.ts';
@@ -11,15 +11,16 @@ import { command, eventually, freeBasePort } from '../support/process-cluster.ts
 
 const page = readFileSync('docs/reference/client.md', 'utf8');
 const project = mkdtempSync(join(tmpdir(), 'futurestore-reference-'));
-mkdirSync(join(project, 'node_modules'));
+// As `npm install` leaves it.
+mkdirSync(join(project, 'node_modules', '.bin'), { recursive: true });
 symlinkSync(process.cwd(), join(project, 'node_modules', 'futurestore'));
+symlinkSync(command, join(project, 'node_modules', '.bin', 'futurestore'));
 afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 const shell = (script: string): { readonly status: number | null; readonly stdout: string } => {
-  const PATH = [resolve('scripts/bin'), resolve('node_modules/.bin'), process.env['PATH']].join(delimiter);
   const { status, stdout } = spawnSync('sh', ['-c', `exec 2>&1\n${script}`], {
     cwd: project,
-    env: { ...process.env, PATH, XDG_CACHE_HOME: project },
+    env: { ...process.env, XDG_CACHE_HOME: project },
     encoding: 'utf8',
     timeout: 120_000,
   });
@@ -46,9 +47,21 @@ const compile = (sources: readonly string[]): string => {
     types: ['node'],
   };
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }));
-  const { status, stdout } = shell('tsc -p .');
+  const { status, stdout } = shell(`'${resolve('node_modules/.bin/tsc')}' -p .`);
   return status === 0 ? stdout : `failed: ${stdout}`;
 };
+
+const [inProject = '', inClone = ''] = page.match(/(?<=`)export PATH=[^`]+/g) ?? [];
+
+test.each([
+  ['a project', project, inProject],
+  ['a clone', process.cwd(), inClone],
+])('the line that sets the path in %s finds its command', (_, directory, line) => {
+  const { status, stdout } = shell(
+    `cd '${directory}'\n${line}\ncommand -v futurestore && futurestore --version`,
+  );
+  expect([status, stdout.startsWith(directory)]).toEqual([0, true]);
+});
 
 describe('the examples', () => {
   const [agent = '', ...others] = blocksOf(page, '(?:ts|js)');
@@ -82,10 +95,24 @@ describe('the examples', () => {
     expect(compile([agent, ...fragments, ...tests])).toBe('');
   });
 
+  test('`won` narrows a claim, and programs that do not rely on it still compile', () => {
+    const program = `import { connectWithProfile, type Claim } from 'futurestore';
+      const claim = await connectWithProfile('p').claim('k');
+      export const fence: number = claim.won ? claim.generation : 0;
+      // @ts-expect-error A loser has no generation.
+      export const unchecked: number = claim.generation;
+      export const ofLoser = claim.won ? '' : claim.generation?.toFixed();
+      export interface Own extends Claim { readonly key: string }
+      export const claims: Claim[] = [claim, { won: true, winner: 'a' }];`;
+    expect(compile([program])).toBe('');
+  });
+
   test('the agent publishes, passes a rejection on, and closes at a signal', () => {
     writeFileSync(join(project, 'agent.mjs'), agent);
     const steps = blocksOf(page, 'console').flatMap(examplesOf);
-    const { status, stdout } = shell(steps.map(({ line }) => line).join('\necho "<next>"\n'));
+    const { status, stdout } = shell(
+      `${inProject}\n${steps.map(({ line }) => line).join('\necho "<next>"\n')}`,
+    );
     const printed = stdout.split('<next>\n');
     const shown = steps.map(({ output }) => output);
     expect(printed.map((text, index) => (matches(text, shown[index] ?? '') ? shown[index] : text))).toEqual(

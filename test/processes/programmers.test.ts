@@ -121,6 +121,23 @@ describe('with the policy of npm start', () => {
     await expect.poll(file).toEqual({});
   });
 
+  test('an undefined condition causes one warning, unless the write has another condition', async () => {
+    const program = `import { connectWithProfile } from 'futurestore';
+      process.on('warning', ({ message }) => console.log(message));
+      const client = connectWithProfile(${JSON.stringify(path('admin.yaml'))});
+      await client.resolve('job', '1', { ifAbsent: true, ifRevision: undefined, ttlMs: undefined });
+      console.log('none yet');
+      await client.touch('job', 60000, { ifGeneration: undefined });
+      await client.touch('job', 60000, { ifGeneration: undefined });
+      await client.batch((batch) => batch.delete('job', { ifRevision: undefined }));
+      await client.close();`;
+    expect((await execute(process.execPath, evaluating(program))).stdout.trim().split('\n')).toEqual([
+      'none yet',
+      expect.stringContaining('ifGeneration: undefined, so this touch has no condition'),
+      expect.stringContaining('ifRevision: undefined, so this delete has no condition'),
+    ]);
+  });
+
   test('plain JavaScript gets one warning for each misnamed duration', async () => {
     const program = `import { connectWithProfile } from 'futurestore';
       process.on('warning', ({ message }) => console.log(message));

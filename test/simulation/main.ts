@@ -41,7 +41,18 @@ const shownLines = 60;
 const progressEveryMs = 5000;
 const traceBufferCharacters = 1024 * 1024;
 
-const otherChoices = ['seed', 'seeds', 'plan', 'relays', 'theme', 'liveness', 'readers', 'locks', 'trace', 'history'];
+const otherChoices = [
+  'seed',
+  'seeds',
+  'plan',
+  'relays',
+  'theme',
+  'liveness',
+  'readers',
+  'locks',
+  'trace',
+  'history',
+];
 
 const whole =
   (least: number) =>
@@ -83,7 +94,12 @@ const optionsOf = (argv: readonly string[]): Options =>
       ).conflicts(['relays', 'theme', 'liveness']),
     )
     .addOption(
-      new Option('--locks', 'runs only programs that use lock and register').conflicts(['relays', 'theme', 'liveness', 'readers']),
+      new Option('--locks', 'runs only programs that use lock and register').conflicts([
+        'relays',
+        'theme',
+        'liveness',
+        'readers',
+      ]),
     )
     .addOption(
       new Option('--slice', `runs the seeds in ${sliceFile}, which must reach every rare branch`).conflicts(

@@ -167,12 +167,22 @@ class LockFaults {
       const isConnected = running.every(({ client }) => client.state.kind === 'connected');
       return isConnected && found.toSorted().join() === expected.join();
     };
-    await this.#expect('registrations', `after ${after}, the registry is not ${expected.join()}`, isRegistered, 500);
+    await this.#expect(
+      'registrations',
+      `after ${after}, the registry is not ${expected.join()}`,
+      isRegistered,
+      500,
+    );
     const { wins } = workers;
     await this.#expect('locks are won', `after ${after}, the lock is stuck`, () => workers.wins >= wins + 2);
   }
 
-  async #expect(check: string, problem: string, holds: () => boolean | Promise<boolean>, everyMs = 100): Promise<void> {
+  async #expect(
+    check: string,
+    problem: string,
+    holds: () => boolean | Promise<boolean>,
+    everyMs = 100,
+  ): Promise<void> {
     const { time } = this.#world;
     const endMs = time.nowMs + reconnectMs + 3 * this.#ttlMs;
     while (!(await holds())) {

@@ -58,9 +58,16 @@ export class Workers {
     const worker = { ...program, number, address: `${name}:80` };
     this.all.push(worker);
     const onError = (error: Error): void => this.#world.fail('registrations', textOf(error));
-    const registered = program.client.register(`services/${name}`, worker.address, { ttlMs: this.#ttlMs, onError });
+    const registered = program.client.register(`services/${name}`, worker.address, {
+      ttlMs: this.#ttlMs,
+      onError,
+    });
     for (const work of [registered, this.#compete(worker), this.#compete(worker)])
-      hold(programs, 'locks', work.catch((error: unknown) => ignoreIfEnded(worker, error)));
+      hold(
+        programs,
+        'locks',
+        work.catch((error: unknown) => ignoreIfEnded(worker, error)),
+      );
   }
 
   async #compete(worker: Worker): Promise<void> {
@@ -101,7 +108,8 @@ export class Workers {
     this.#tenures = this.#tenures.filter(isUnaborted);
     for (const other of this.#tenures) {
       if (other.isExcused) world.happenings.add('locks overlap after a jump of time');
-      else world.fail('one lock at a time', `${what}, but the lock of ${other.worker.life.name} is not aborted`);
+      else
+        world.fail('one lock at a time', `${what}, but the lock of ${other.worker.life.name} is not aborted`);
     }
     if (lock.generation <= this.#generation) world.fail('fencing', `${what}, after ${this.#generation}`);
     this.#generation = lock.generation;

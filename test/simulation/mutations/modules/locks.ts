@@ -39,7 +39,8 @@ const faults: readonly Mutation[] = [
     rule: 'A registration is written again after an outage.',
     file: 'client/renewed-keys.ts',
     find: 'if (!this.signal.aborted) onOutcome(outcome);',
-    replace: 'if (outcome instanceof Error) timers.clear(renewal);\nif (!this.signal.aborted) onOutcome(outcome);',
+    replace:
+      'if (outcome instanceof Error) timers.clear(renewal);\nif (!this.signal.aborted) onOutcome(outcome);',
     needs: ['all servers down'],
   },
 ];
