@@ -65,8 +65,12 @@ function reportLastingProblems(
   report: (problem: FuturestoreError) => void,
 ): (outcome: Written | FuturestoreError) => void {
   let badRenewals = 0;
+  let lastCode: string | undefined;
   const count = (problem: FuturestoreError | undefined): void => {
-    if (problem !== undefined && (badRenewals += 1) === badRenewalsMax) report(problem);
+    if (problem === undefined) return;
+    badRenewals = problem.code === lastCode ? badRenewals + 1 : 1;
+    lastCode = problem.code;
+    if (badRenewals === badRenewalsMax) report(problem);
   };
   return (outcome) => {
     // An outage is no refusal.

@@ -9,6 +9,7 @@ import { drawLocksPlan } from '../simulation/locks/plan.ts';
 import { inOwnTurn } from '../simulation/microtasks.ts';
 import { pause, startProgram, type Program } from '../simulation/programs.ts';
 import { World } from '../simulation/world.ts';
+import { makeCa } from '../support/certificates.ts';
 import { watch } from './support/world.ts';
 
 const key = 'locks/job';
@@ -310,6 +311,18 @@ describe('a registration', () => {
       expect(errors).toEqual([expect.stringContaining('its own key'), expect.stringContaining('revoked')]);
     }),
   );
+
+  test('reports that the servers no longer accept its certificate', async () => {
+    const site = await Site.start();
+    onTestFinished(() => site.close());
+    const codes: string[] = [];
+    const client = site.connect({ reconnectPauseMs: 100 });
+    await client.register('shared/web1', 'web1', { ttlMs: 400, onError: ({ code }) => codes.push(code) });
+    const realms = { agents: { tls: { issuer: (await makeCa('other')).cert, identity: 'cn' } } } as const;
+    await site.away();
+    await site.back({ ...site.policies, realms });
+    await expect.poll(() => codes).toContain('UNAUTHENTICATED');
+  });
 
   test(
     'cannot be sealed',
