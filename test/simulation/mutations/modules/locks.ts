@@ -9,6 +9,7 @@ const faults: readonly Mutation[] = [
     find: 'const trustedShare = 0.9;',
     replace: 'const trustedShare = 1.1;',
     needs: ['isolated holder'],
+    likelySeed: 2,
   },
   {
     name: 'callers-share-a-lock',
@@ -25,6 +26,7 @@ const faults: readonly Mutation[] = [
     find: 'if (sinceMs === undefined || sinceMs >= call.ttlMs) return;',
     replace: 'if (sinceMs === undefined || sinceMs >= 0) return;',
     needs: ['restore'],
+    likelySeed: 4,
   },
   {
     name: 'release-deletes-any-holder',
@@ -33,6 +35,7 @@ const faults: readonly Mutation[] = [
     find: '[{ ...this.#value, preconditions }, toDelete(key)]',
     replace: '[toDelete(key)]',
     needs: ['paused holder'],
+    likelySeed: 1,
   },
   {
     name: 'renewals-end-at-a-failure',
@@ -42,6 +45,7 @@ const faults: readonly Mutation[] = [
     replace:
       'if (outcome instanceof Error) timers.clear(renewal);\nif (!this.signal.aborted) onOutcome(outcome);',
     needs: ['all servers down'],
+    likelySeed: 5,
   },
 ];
 
