@@ -33,7 +33,7 @@ export interface Lock extends AsyncDisposable {
   /** The fencing number, which is higher than that of every earlier holder. */
   readonly generation: number;
   /** Aborts `signal`, and lets the next caller win. Never rejects. */
-  release(): Promise<void>;
+  readonly release: () => Promise<void>;
 }
 
 /** The rest of the TTL allows for clock drift, late timers, and the small steps that cluster time makes with a new leader. */

@@ -16,7 +16,7 @@ export interface RegisterOptions extends RequestOptions, Pick<ResolveOptions, 'c
 
 export interface Registration extends AsyncDisposable {
   /** Stops the renewals and deletes the value, unless somebody else has written the key since. Never rejects. */
-  release(): Promise<void>;
+  readonly release: () => Promise<void>;
 }
 
 /** After this many bad renewals in a row, a value that is refused is about to expire. */

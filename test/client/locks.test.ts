@@ -60,7 +60,7 @@ const staged = (play: (stage: Stage) => Promise<void>) => async (): Promise<void
     );
     return { outcome: played, failure: world.failure };
   });
-  if (outcome.error !== undefined) throw outcome.error;
+  if (outcome.error !== undefined) throw outcome.error as Error;
   expect(failure).toBeUndefined();
   expect(outcome.state).not.toBe('pending');
 };
@@ -78,7 +78,7 @@ describe('a lock', () => {
       const [one, other] = [stage.start(1).client, stage.start(1).client];
       let lock = await one.lock(key, { ttlMs: hourMs });
       const won: Lock[] = [];
-      for (const client of [one, one, other]) void client.lock(key).then((next) => won.push(next));
+      for (const client of [one, one, other]) void client.lock(key).then((later) => won.push(later));
       await stage.sleep(1000);
       const { index } = stage.world.state;
       await stage.sleep(ttlMs);

@@ -26,9 +26,9 @@ async function startExample(name: string, cwd: string) {
 
 /** On a new connection. Returns the body, or the error. */
 const request = (url: string): Promise<string> =>
-  new Promise((done) => {
-    const fail = (error: unknown): void => done(String(error));
-    get(url, { agent: false }, (response) => void text(response).then(done, fail)).on('error', fail);
+  new Promise((settle) => {
+    const fail = (error: unknown): void => settle(String(error));
+    get(url, { agent: false }, (response) => void text(response).then(settle, fail)).on('error', fail);
   });
 
 test('the proxy loses no request when the leader is killed, all servers are down for three TTLs, or a backend ends', async () => {
@@ -37,6 +37,7 @@ test('the proxy loses no request when the leader is killed, all servers are down
   symlinkSync(cluster.path(), join(cluster.directory, '.futurestore'));
   const start = (name: string) => startExample(name, cluster.directory);
   const [stopped, killed, last] = [await start('backend'), await start('backend'), await start('backend')];
+  const backends = [stopped, killed, last];
   const proxy = await start('proxy');
   const listed = (): string | undefined => proxy.lines.at(-1);
   await expect.poll(listed).toBe('backends: 3');
@@ -48,7 +49,7 @@ test('the proxy loses no request when the leader is killed, all servers are down
     for (; !traffic.signal.aborted; await sleep(20)) answers.add(await request(proxy.address));
   })();
 
-  const admin = await cluster.connect();
+  let admin = await cluster.connect();
   const registry = async () => (await admin.list('nodes/web1/out/backends/*')).futures;
   const allRenew = async (): Promise<void> => {
     const sinceMs = await admin.clock();
@@ -56,24 +57,29 @@ test('the proxy loses no request when the leader is killed, all servers are down
       (await registry()).filter(({ state, changedAtMs }) => state === 'resolved' && changedAtMs > sinceMs);
     await expect.poll(renewed, { interval: 250 }).toHaveLength(3);
   };
-  const [{ expiresAtMs = NaN, changedAtMs = NaN } = {}] = await registry();
+  const { expiresAtMs = NaN, changedAtMs } = (await registry())[0] ?? expect.unreachable();
 
   await cluster.kill(await cluster.someLeader());
   await allRenew();
 
   await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
   await sleep(3 * (expiresAtMs - changedAtMs));
+  // The worst order: the proxy reconnects first, and finds that every registration has expired.
+  for (const { child } of backends) child.kill('SIGSTOP');
   for (const id of cluster.ids) cluster.startServer(id);
   await cluster.ready();
-  await allRenew();
-  // The proxy may be the last to reconnect.
+  admin = await cluster.connect();
+  const linesBefore = proxy.lines.length;
   await admin.resolve('nodes/web1/out/backends/extra', `http://${last.address}`);
-  await expect.poll(listed).toBe('backends: 4');
+  await expect.poll(listed).not.toBe('backends: 3');
+  for (const { child } of backends) child.kill('SIGCONT');
+  await allRenew();
   await admin.delete('nodes/web1/out/backends/extra');
   await expect.poll(listed).toBe('backends: 3');
+  expect(proxy.lines.slice(linesBefore).filter((line) => !/ [34]$/.test(line))).toEqual([]);
   traffic.abort();
   await sending;
-  expect(answers).toEqual(new Set([stopped, killed, last].map(({ address }) => `hello from ${address}\n`)));
+  expect(answers).toEqual(new Set(backends.map(({ address }) => `hello from ${address}\n`)));
 
   stopped.child.kill('SIGTERM');
   expect(await once(stopped.child, 'exit')).toEqual([0, null]);
