@@ -434,6 +434,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     for (;;) {
       const link = this.#link;
       if (link === undefined || link.bufferedBytes >= socketBufferedBytesMax) return;
+      if (this.#recovery.reconnectAfterPause()) return;
       const isFirstFrame = !link.isHelloSent;
       // Only the first frame, which carries hello, may be sent before the server's welcome.
       if (!isFirstFrame && !link.isWelcomeReceived) return;

@@ -78,6 +78,17 @@ export class SessionRecovery {
       this.#abandonSession('the session was disconnected for too long to be resumed safely');
   }
 
+  /**
+   * Replaces the connection before the first write after a long pause, and returns true. If that write went to a dead connection, and the
+   * session had expired, nobody could tell that it never arrived.
+   */
+  reconnectAfterPause(): boolean {
+    const { session, outbox, connection } = this.#parts;
+    if (!session.mayWrite || !outbox.hasWrites || !connection.isAfterPause) return false;
+    connection.reconnect(new FuturestoreError('UNAVAILABLE', 'this process was paused: connecting again'));
+    return true;
+  }
+
   /** If the session must be opened or resumed now, marks it as `opening` and returns the request to send. */
   startOpening(): Request | undefined {
     const isBackingOff = isScheduled(this.#retryTimer);

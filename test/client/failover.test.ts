@@ -307,6 +307,45 @@ describe('no false alarms', () => {
     },
   );
 
+  // Promise: idempotent-retries
+  test.each(['process', 'machine'])(
+    'the first write after a pause of its %s succeeds, although connection and session have ended',
+    async (paused) => {
+      const { world, client, servers, a } = cluster();
+      let wallAheadMs = 0;
+      Object.assign(world, { wallMs: () => world.now() + wallAheadMs });
+      watch(client.resolve('first', 'x'));
+      await world.advance(1_000);
+      const { connection } = a;
+      for (const server of servers)
+        server.handle = (request, over) => {
+          if (over === connection) return undefined;
+          const isResumed = request.body.kind === 'open_session' && request.body.resume;
+          return isResumed ? failed('SESSION_EXPIRED') : serve(request, over);
+        };
+      if (paused === 'process') world.pause(180_000);
+      else wallAheadMs = 180_000;
+      // A ping that has waited in the socket.
+      connection.showLife();
+      const write = watch(client.resolve('k', 'x'));
+      await world.settle();
+      connection.break();
+      await world.advance(1_000);
+      expect(write.state).toBe('fulfilled');
+    },
+  );
+
+  test('a connection that has outlasted a pause is kept for later writes', async () => {
+    const { world, client } = cluster();
+    watch(client.resolve('first', 'x'));
+    await world.advance(1_000);
+    world.pause(40_000);
+    await world.advance(10_000);
+    const write = watch(client.resolve('k', 'x'));
+    await world.settle();
+    expect([write.state, world.dials.length]).toEqual(['fulfilled', 1]);
+  });
+
   test('a process that is short of CPU time starts no extra dial', async () => {
     const { world, a } = cluster();
     a.frozen = true;

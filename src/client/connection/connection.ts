@@ -154,6 +154,10 @@ export class Connection {
     return this.#silence.patienceMs;
   }
 
+  get isAfterPause(): boolean {
+    return this.#silence.isAfterPause;
+  }
+
   requestsSent(): void {
     this.#silence.requestsSent();
   }

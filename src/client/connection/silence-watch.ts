@@ -5,6 +5,8 @@
  * another one, but keeps the connection. Servers answer pings without their disk or their peers, so a slow cluster is not suspected.
  *
  * Patience grows with each sign that the link or the servers are slow, and fades with time.
+ *
+ * It also notices a long pause of this process, which leaves it unknown whether the connection still exists.
  */
 import { strict as assert } from 'node:assert';
 import { connectionTimes } from '../../protocol/index.ts';
@@ -23,6 +25,8 @@ const patienceMsMax = 20_000;
 const patienceHalfLifeMs = 30_000;
 /** If a new connection falls silent this soon, the link is probably too narrow for what the client resends. */
 const youngLinkMs = 2_000;
+/** A busy process can be this late without a pause. */
+const pauseMsMin = 2_000;
 assert(2 * idleQuietMs > pingEveryMs, "an idle client must add only one ping to each of the server's");
 assert(idleQuietMs + patienceMsMax < silenceMsMax, 'a server must be suspected before it is given up');
 
@@ -44,6 +48,10 @@ interface Watched {
   transferSinceMs?: number | undefined;
   /** Nothing has arrived since the last request. Even an await then gets one early ping, which shows that it has reached the server. */
   hasSentLast: boolean;
+  /** When the timer is due, and how far the wall clock was ahead of the monotonic one when it was set. */
+  alarm?: { readonly atMs: number; readonly wallAheadMs: number };
+  /** When a pause was noticed, unless the server has been heard since. */
+  pausedAtMs?: number | undefined;
   /** The ping since which nothing has arrived. */
   ping: { readonly atMs: number; readonly patienceMs: number; isOverdue: boolean } | undefined;
 }
@@ -53,6 +61,7 @@ export class SilenceWatch {
   readonly #timers: Timers;
   readonly #owner: SilenceOwner;
   readonly #idleQuietMs: number;
+  readonly #longPauseMs: number;
   // After a pause of this process, timers fire before the sockets are read. So what has arrived meanwhile is read first.
   readonly #timer = new CallbackTimer((firedAtMs) => this.#environment.defer(() => this.#check(firedAtMs)));
   #watched: Watched | undefined;
@@ -64,6 +73,13 @@ export class SilenceWatch {
     this.#owner = owner;
     // A session must reach another server within its grace period.
     this.#idleQuietMs = Math.min(idleQuietMs, Math.max(busyQuietMs, sessionGraceMs / 4));
+    this.#longPauseMs = Math.max(pauseMsMin, sessionGraceMs / 2);
+  }
+
+  /** Whether this process has just paused for so long that the connection, and then the session, may have ended unnoticed. */
+  get isAfterPause(): boolean {
+    const watched = this.#watched;
+    return watched !== undefined && (watched.pausedAtMs !== undefined || this.#hasOverslept(watched));
   }
 
   get isSuspected(): boolean {
@@ -113,6 +129,8 @@ export class SilenceWatch {
     const watched = this.#watched;
     if (watched?.link !== link) return;
     watched.heardAtMs = this.#environment.now();
+    // What arrives right after a pause may have been sent long before.
+    if (watched.heardAtMs - (watched.pausedAtMs ?? Infinity) >= patienceMsMin) watched.pausedAtMs = undefined;
     watched.hasSentLast = false;
     if (isPartOfMessage) this.#partTransferred(watched);
     const { ping } = watched;
@@ -150,7 +168,22 @@ export class SilenceWatch {
   }
 
   #arm(watched: Watched): void {
-    this.#timers.set(this.#timer, this.#nextStepAtMs(watched));
+    const [nowMs, atMs] = [this.#environment.now(), this.#nextStepAtMs(watched)];
+    if (this.#hasOverslept(watched)) watched.pausedAtMs = nowMs;
+    watched.alarm = { atMs: Math.max(nowMs, atMs), wallAheadMs: this.#wallAheadMs() };
+    this.#timers.set(this.#timer, atMs);
+  }
+
+  /** The timers of a stopped process are late. On a suspended machine, only the wall clock advances. */
+  #hasOverslept({ alarm }: Watched): boolean {
+    if (alarm === undefined) return false;
+    const lateMs = Math.max(this.#environment.now() - alarm.atMs, this.#wallAheadMs() - alarm.wallAheadMs);
+    return lateMs >= this.#longPauseMs;
+  }
+
+  #wallAheadMs(): number {
+    const nowMs = this.#environment.now();
+    return (this.#environment.wallMs?.() ?? nowMs) - nowMs;
   }
 
   #check(firedAtMs: number): void {
