@@ -2,6 +2,7 @@
  * Publishes a waiting record: what this client waits for, and which futures it settles only afterwards (it "owes" them). The cluster uses
  * these records to detect deadlocks. It fails a wait by resolving a second future, the record's verdict.
  */
+import { codeOf } from '../lib/values/index.ts';
 import { verdictKey, waitingRecordKey } from '../protocol/keys/index.ts';
 import { waitingRecordContentType, writeWaitingRecord } from '../protocol/waiting/index.ts';
 import type { WaitingRecord } from '../protocol/waiting/index.ts';
@@ -39,6 +40,8 @@ export interface AnnouncingClient {
   /** Waits until the future is settled. Rejects if it is rejected. */
   settled(key: string, signal: AbortSignal): Promise<Future>;
   get(key: string, signal: AbortSignal): Promise<Future | undefined>;
+  /** For an error that no caller gets. */
+  report?(error: unknown, message: string): void;
 }
 
 /** `name`: the client's principal, without its realm. `id`: unique among its records. Rejects if the record may not be written. */
@@ -50,9 +53,12 @@ export const announceWait = async (
 ): Promise<AnnouncedWait> => {
   const key = waitingRecordKey(name, id);
   const value = writeWaitingRecord(record);
-  // Errors are ignored: either the record is already deleted, or the servers delete it when this client's session has ended.
+  // After most errors, the record is already deleted, or the servers delete it because this client's session has ended.
   const deleteRecord = (): Promise<unknown> =>
-    client.write([deleteOperation(key), deleteOperation(verdictKey(key))]).catch(() => undefined);
+    client.write([deleteOperation(key), deleteOperation(verdictKey(key))]).catch((error: unknown) => {
+      if (codeOf(error) === 'PERMISSION_DENIED')
+        client.report?.(error, `the waiting record ${key} stays until this client is closed`);
+    });
   try {
     await client.write([
       resolveOperation(key, value, { contentType: waitingRecordContentType }),

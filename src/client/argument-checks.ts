@@ -182,28 +182,47 @@ type Refuse = (message: string) => Error;
 
 const invalidArgument: Refuse = (message) => new FuturestoreError('INVALID_ARGUMENT', message);
 
-/** Options that programs often write as `isWanted && value`. */
-const switchable = ['signal', 'onStateChange', 'seen'];
+/** Options that programs often write as `isWanted && value`, or as null. */
+const switchable = ['signal', 'onStateChange', 'seen', 'session'];
+
+const isSwitchedOff = (name: string, value: unknown): boolean =>
+  value !== undefined && !value && switchable.includes(name);
 
 /** The value in the form that the types describe, if it is a looser form of the same. */
 function normalised(value: unknown, check: Check, owner: string): unknown {
   if (value === null) return check(undefined, owner) === undefined && check(null, owner) ? undefined : null;
   if (isOtherCollection(value)) return [...value];
-  if (!isObject(value) || !switchable.some((name) => value[name] === false)) return value;
-  return Object.fromEntries(
-    Object.entries(value).filter(([name, one]) => one !== false || !switchable.includes(name)),
-  );
+  if (!isObject(value) || !switchable.some((name) => isSwitchedOff(name, value[name]))) return value;
+  return Object.fromEntries(Object.entries(value).filter(([name, one]) => !isSwitchedOff(name, one)));
 }
 
-/** As in `keys.map(deleteOperation)`, which also passes an index and the array. Any other number in place of options is a mistake. */
-const isArrayCallback = ([element, index, array]: readonly unknown[]): boolean =>
-  typeof index === 'number' && Array.isArray(array) && array[index] === element;
+/**
+ * Returns a function that recognises the arguments of a callback, as in `keys.map(deleteOperation)`: after the element come its index or key,
+ * and the collection. Any other number in place of options is a mistake, such as a revision that was meant as a condition.
+ */
+function callbackRecogniser(): (values: readonly unknown[]) => boolean {
+  let nextIndex = 0;
+  return (values) => {
+    const [element, index, collection] = values;
+    if (Array.isArray(collection)) return typeof index === 'number' && collection[index] === element;
+    if (collection instanceof Set) return index === element && collection.has(element);
+    if (collection instanceof Map) return collection.has(index) && collection.get(index) === element;
+    // `Array.from` and iterators pass no collection, but they count from 0.
+    if (values.length !== 2 || (index !== 0 && index !== nextIndex)) return false;
+    nextIndex = index + 1;
+    return true;
+  };
+}
 
 /** Returns a function that finds the first problem of a call's arguments. It normalises them in place. */
 function problemFinder(owner: string, signature: Signature): (values: unknown[]) => string | undefined {
   const parameters = Object.entries(signature);
+  const isCallback = callbackRecogniser();
+  const secondCheck = parameters[1]?.[1];
+  // The number in `touch(key, 0)` is no index.
+  const needsSecond = secondCheck === anything || secondCheck?.(undefined, owner) !== undefined;
   return (values) => {
-    if (isArrayCallback(values)) values.length = 1;
+    if (!needsSecond && isCallback(values)) values.length = 1;
     let at = 0;
     for (const [name, check] of parameters) {
       if (at < values.length) values[at] = normalised(values[at], check, owner);
@@ -215,15 +234,16 @@ function problemFinder(owner: string, signature: Signature): (values: unknown[])
   };
 }
 
-/** Throws unless the values fit the signature. */
-export function checkArguments(
+/** Throws unless the values fit the signature. Returns them normalised. */
+export function checkArguments<Values extends unknown[]>(
   owner: string,
   signature: Signature,
-  values: unknown[],
+  values: [...Values],
   refuse = invalidArgument,
-): void {
+): Values {
   const problem = problemFinder(owner, signature)(values);
   if (problem !== undefined) throw refuse(problem);
+  return values;
 }
 
 /** The function, with a check of its arguments. `report` throws the error, or returns it as a rejection. */

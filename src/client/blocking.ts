@@ -9,7 +9,7 @@ import { FuturestoreError, type Operation } from '../protocol/index.ts';
 import { announceWait } from './announced-wait.ts';
 import type { AnnouncedWait, AnnouncingClient, WaitVerdict } from './announced-wait.ts';
 import type { ClientEnvironment, ClientLogger } from './base/index.ts';
-import { CircularWaitError } from './base/index.ts';
+import { CircularWaitError, reportBackgroundError } from './base/index.ts';
 import type { RequestOptions } from './requests.ts';
 
 export interface BlockingOptions extends WaitLocation {
@@ -154,7 +154,8 @@ export class BlockingAwaits {
       // The client was closed, so the warning about policies below does not apply.
       if (error instanceof FuturestoreError && error.code === 'CONNECTION_CLOSED') return { kind: 'refused' };
       if (!this.#warned)
-        logger?.warn(
+        reportBackgroundError(
+          logger,
           { err: error },
           `the cluster cannot detect deadlocks that involve this await: check that a policy allows ${name} to declare, resolve and delete nodes/${name}/waiting/**`,
         );

@@ -35,6 +35,7 @@ import { ClientClaims } from './client-claims.ts';
 import { nameOf, stateOf } from './client-state.ts';
 import type { ConnectionState } from './connection/index.ts';
 import { Engine } from './engine.ts';
+import { reportBackgroundError } from './base/index.ts';
 import type { ClientEnvironment, ClientLogger } from './base/index.ts';
 import { Mirror } from './mirror.ts';
 import { BatchBuilder, toDeclare, toDelete, toReject, toResolve, toTouch, withReason } from './operations.ts';
@@ -81,6 +82,7 @@ export class Client extends AdminClient {
   /** For each await with the option `blocking`, publishes what this client waits for, so that the cluster can detect deadlocks. */
   readonly #blockingAwaits: BlockingAwaits;
   readonly #claims: ClientClaims;
+  readonly #logger: ClientLogger | undefined;
   #hasReportedClosed = false;
   /**
    * The store access for publishing what this client waits for. It bypasses the sender, whose default timeout is meant for callers'
@@ -92,11 +94,13 @@ export class Client extends AdminClient {
       this.#engine.request(awaitFirstRequest([[key]], {}), toAwaitedFuture, { signal }),
     get: async (key, signal) =>
       this.#engine.request({ kind: 'get', key, stale: false }, toFuture, { signal }),
+    report: (err, message) => reportBackgroundError(this.#logger, { err }, message),
   };
 
-  constructor(options: ClientOptions, environment: ClientEnvironment) {
+  constructor(given: ClientOptions, environment: ClientEnvironment) {
     super(() => this.#sender);
-    checkArguments('connect', connectSignature, [options]);
+    const [options] = checkArguments('connect', connectSignature, [given]);
+    this.#logger = options.logger;
     const { name = 'futurestore-client', onStateChange, logger } = options;
     const {
       sessionGraceMs = defaults.sessionGraceMs,
@@ -362,6 +366,7 @@ export class Client extends AdminClient {
       environment: this.#environment,
       subscribe: (watcher) => this.#engine.subscribe(list, { kind: 'present_state' }, signal, watcher),
       ...(localExpiry && { clock }),
+      report: (err, message) => reportBackgroundError(this.#logger, { err, patterns: list }, message),
     });
   }
 
@@ -437,7 +442,7 @@ export class Client extends AdminClient {
       onStateChange?.(state);
     } catch (error) {
       // An error in the caller's function must not stop the client.
-      logger?.warn({ err: error }, 'the onStateChange callback threw an error');
+      reportBackgroundError(logger, { err: error }, 'the onStateChange callback threw an error');
     }
   }
 }

@@ -42,8 +42,8 @@ export class MirrorClock {
   }
 
   /** Moves the estimate only as far as a new reading proves it wrong. If that fails, it stays until the next attempt. */
-  refreshIfDue(refreshed: () => void): void {
-    if (this.#environment.now() >= this.#refreshAtMs) this.#refresh().then(refreshed, () => undefined);
+  refreshIfDue(refreshed: () => void, failed: (error: unknown) => void): void {
+    if (this.#environment.now() >= this.#refreshAtMs) this.#refresh().then(refreshed, failed);
   }
 
   async #refresh(): Promise<void> {

@@ -6,6 +6,7 @@
  *
  * Without local expiry, it also keeps the values that expire because of an outage (`MirrorRenewals`).
  */
+import { codeOf } from '../lib/values/index.ts';
 import { skippingPassesMax, timerMsMax, type Future, type Position } from '../protocol/index.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
 import type { ClientEnvironment } from './base/index.ts';
@@ -34,6 +35,8 @@ export interface MirrorPort {
   subscribe(watcher: SubscriptionWatcher): MirrorSource;
   /** Reads cluster time. Without it, only the subscription reports that a value has expired. */
   readonly clock?: (signal: AbortSignal) => Promise<number>;
+  /** For an error that no loop gets. */
+  readonly report?: (error: unknown, message: string) => void;
 }
 
 type Clock = Pick<MirrorClock, 'nowMs' | 'start' | 'refreshIfDue'>;
@@ -52,6 +55,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   readonly #environment: MirrorPort['environment'];
   readonly #subscription: MirrorSource;
   readonly #clock: Clock;
+  readonly #report: MirrorPort['report'];
   /** Only without local expiry. */
   readonly #renewals: MirrorRenewals | undefined;
   /** Aborted when the subscription ends. */
@@ -81,9 +85,13 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   /** Settles as the subscription has ended, once `#hasEnded` is set. */
   readonly #following: Promise<void>;
   #hasEnded = false;
+  #error: Error | undefined;
+  /** A loop, or a call of `next` that waits at the end, gets the error. */
+  #hasReader = false;
 
   constructor(port: MirrorPort) {
     this.#environment = port.environment;
+    this.#report = port.report;
     const { clock } = port;
     this.#clock =
       clock === undefined
@@ -95,8 +103,12 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
       ended: () => this.#ending.abort(),
     });
     this.#following = this.#follow();
-    // A program that only reads `state` sees the failure as a state that is not current.
-    this.#following.catch(() => undefined);
+    this.#following.catch((error: Error) => this.#failed(error));
+  }
+
+  /** Why the mirror has ended, if it has failed. `state` then stays as it is, and is not current. */
+  get error(): Error | undefined {
+    return this.#error;
   }
 
   /** The latest state, or undefined until the first has arrived. */
@@ -137,6 +149,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   }
 
   [Symbol.asyncIterator](): this {
+    this.#hasReader = true;
     return this;
   }
 
@@ -188,6 +201,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
       }
     } finally {
       this.#hasEnded = true;
+      this.#hasReader ||= this.#wake !== undefined;
       this.#wake?.();
     }
   }
@@ -246,7 +260,21 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
     this.#position = position;
     this.#setCurrent(this.#subscription.isExact);
     // Heartbeats lead here too, so this happens regularly while there is a connection.
-    this.#clock.refreshIfDue(() => this.#markOutdated());
+    this.#clock.refreshIfDue(
+      () => this.#markOutdated(),
+      (error) => {
+        if (!this.#ending.signal.aborted) this.#report?.(error, 'a mirror could not read cluster time');
+      },
+    );
+  }
+
+  #failed(error: Error): void {
+    this.#error = error;
+    if (this.#hasReader || codeOf(error) === 'CANCELLED') return;
+    this.#report?.(
+      error,
+      'a mirror has ended, and keeps its last state: fix the cause, and create a new one',
+    );
   }
 
   #setCurrent(isCurrent: boolean): void {

@@ -20,6 +20,7 @@ import { Client } from './client.ts';
 import { consoleToken } from './console-login.ts';
 import type { ClientOptions } from './options.ts';
 import { DialPacer, endpointProblem, hostOf, openTunnel, proxyProblem } from './connection/index.ts';
+import { reportBackgroundError } from './base/index.ts';
 import type { ClientEnvironment, ClientSocket, ServerSettings, SocketHandlers } from './base/index.ts';
 import { NodeSocket, type HandshakeProgress } from './node-socket.ts';
 import { loadProfile } from './profile.ts';
@@ -181,7 +182,8 @@ function reloadingSettings(
     } catch (error) {
       // Perhaps only one of the files has been replaced yet. The next connection reads them again.
       if (errorMessage(error) !== lastProblem)
-        logger?.warn(
+        reportBackgroundError(
+          logger,
           { err: error },
           'failed to reload the profile: using the previous endpoints and certificate',
         );

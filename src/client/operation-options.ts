@@ -22,7 +22,7 @@ export interface DeclareOptions extends ConditionOptions {
 interface SettleOptions extends ConditionOptions {
   /** After this many milliseconds the value expires. Absent: never. */
   readonly ttlMs?: number;
-  /** Replace a value that is still valid, by opening the next generation. */
+  /** Replace a value that is still valid, by opening the next generation. An equal value keeps its generation, and takes this TTL, or none. */
   readonly supersede?: boolean;
 }
 

@@ -32,7 +32,7 @@ const settling = { ...conditions, ttlMs: optionalNumber, supersede: flag };
 /** The signatures of the five writes. `more` are options that all of them accept besides their own. */
 export function writeSignatures(more: Signature, sealedFor: Check): Record<Operation['kind'], Signature> {
   const options = <Type>(fields: Fields<Type>): Check => is.optionalOptions({ ...fields, ...more });
-  const rejecting = options<RejectOptions>({ ...settling, code: optionalString, message: optionalString });
+  const rejecting = options<RejectOptions>({ ...settling, code: optionalString, message: is.anything });
   const reason = is.either((value) => {
     if (typeof value === 'string' || isErrorLike(value)) return is.anything;
     return value === undefined || isObject(value)

@@ -88,9 +88,18 @@ function fitted(message: string): string {
   return `${new TextDecoder().decode(bytes.subarray(0, bytesMax - Buffer.byteLength('…')), { stream: true })}…`;
 }
 
+/** Programs pass whatever they have caught, and the waiters must still learn of the failure. */
+function messageText(message: unknown): string {
+  if (typeof message === 'string') return message;
+  if (typeof message === 'number') return String(message);
+  // Other objects could show a secret, or have no text at all.
+  return isErrorLike(message) ? (withReason(message, undefined).message ?? '') : '';
+}
+
 export function toReject(key: string, reason?: Reason | RejectOptions, more?: RejectOptions): Operation {
   const options = withReason(reason, more);
-  const { code = rejectionCodes.unspecified, message = '', ttlMs, supersede = false } = options;
+  const { code = rejectionCodes.unspecified, ttlMs, supersede = false } = options;
+  const message = messageText(options.message);
   const ttl = ttlMs === undefined ? {} : { ttlMs };
   checkText(`the rejection message for ${key}`, message);
   return {

@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
+import { reportBackgroundError } from './base/index.ts';
 import type { ClientLogger, LearnedServers, ServerMemory } from './base/index.ts';
 import { KnownServers } from './connection/index.ts';
 import type { Profile } from './profile.ts';
@@ -48,7 +49,11 @@ export function serverMemoryIn(
         writeFileSync(temporaryFile, `${JSON.stringify(learned)}\n`, { mode: 0o600, flush: true });
         renameSync(temporaryFile, file);
       } catch (error) {
-        logger?.warn({ err: error, file }, 'failed to save the addresses of new servers for the next start');
+        reportBackgroundError(
+          logger,
+          { err: error, file },
+          'failed to save the addresses of new servers for the next start',
+        );
       }
     },
   };

@@ -29,8 +29,12 @@ import type { StreamRequest } from './streams/types.ts';
 const { anything, string, strings, number, flag, signal, optionalString, optionalNumber } = is;
 const { optional, nullable, listOf, record, either, optionalOptions } = is;
 
-const withMethods = (...names: readonly string[]): Check =>
-  record(Object.fromEntries(names.map((name) => [name, is.function])), `an object with ${names.join(', ')}`);
+/** A function or a class can have them too. */
+const withMethods = (...names: readonly string[]): Check => {
+  const expected = `an object with ${names.join(', ')}`;
+  const methods = record(Object.fromEntries(names.map((name) => [name, is.function])), expected);
+  return (value, owner) => methods(typeof value === 'function' ? Object.create(value) : value, owner);
+};
 
 const positionFields: Fields<Position> = { clusterId: string, epoch: number, revision: number };
 

@@ -382,6 +382,61 @@ test('so are null for options, false for a signal, and the extra arguments of an
   expect((await onClient('resolve', 'k', 'v', 5000)).error).toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
 
+test('so are the extra arguments of other callbacks, but no number that is not an index', () => {
+  const keys = ['a', 'b', 'c'];
+  const deletions = keys.map((key) => ({ kind: 'delete', key, preconditions: {} }));
+  const deleteOperation = library.deleteOperation as (key: string, ...rest: unknown[]) => unknown;
+  expect(Array.from(new Set(keys), deleteOperation)).toEqual(deletions);
+  expect(() => deleteOperation('a', 7)).toThrow('options is a number');
+  for (const collection of [keys, new Set(keys), new Map(keys.entries())]) {
+    const batch = new BatchBuilder();
+    (collection as string[]).forEach(Reflect.get(batch, 'delete') as (key: string) => unknown, batch);
+    expect(batch.operations).toEqual(deletions);
+  }
+  expect(library.touchOperation('k', 0)).toMatchObject({ ttlMs: 0 });
+});
+
+test.each([
+  [new Error('disk full'), 'disk full'],
+  [28, '28'],
+  [null, ''],
+])('the message %o of a rejection becomes text', async (message, text) => {
+  expect((await onClient('reject', 'k', { code: 'NO', message })).operations).toMatchObject([
+    { rejection: { code: 'NO', message: text } },
+  ]);
+});
+
+test('a client accepts a null session, and a logger that is a function with the methods', async () => {
+  const world = new World();
+  const server = world.server('wss://a');
+  const logger = Object.assign(() => undefined, { debug: nothing, info: vi.fn(), warn: nothing });
+  const client = new Client({ endpoints: ['wss://a'], session: null as never, logger }, world);
+  await world.settle();
+  expect([client.state.kind, server.connection.of('open_session')]).toEqual(['connected', []]);
+  expect(logger.info).toHaveBeenCalled();
+  expect(() => new Client({ endpoints: ['wss://a'], logger: nothing as never }, world)).toThrow(
+    'logger.debug',
+  );
+});
+
+test('an error in a callback becomes a warning of the process, unless there is a logger', async () => {
+  const warnings = spyOnWarnings();
+  const world = new World();
+  world.server('wss://a');
+  const logger = { debug: nothing, info: nothing, warn: vi.fn() };
+  const onStateChange = (): void => {
+    throw new Error('a bug');
+  };
+  world.client({ onStateChange, logger });
+  world.client({ onStateChange: false as never });
+  await world.settle();
+  expect(logger.warn).toHaveBeenCalled();
+  expect(warnings()).toEqual([]);
+  world.client({ onStateChange });
+  await world.settle();
+  expect(warnings()).toContainEqual(expect.stringMatching(/onStateChange.*a bug/));
+});
+
 describe('an option', () => {
   const snakeCase = (name: string): string =>
     name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);

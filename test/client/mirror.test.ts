@@ -1,4 +1,5 @@
-import { describe, expect, test } from 'vitest';
+import process from 'node:process';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import {
   textOf,
   type Client,
@@ -292,7 +293,38 @@ describe('a mirror', () => {
   });
 });
 
+const spyOnWarnings = (): (() => unknown[]) => {
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mock.calls.map(([message]) => message);
+};
+
 describe('a mirror ends', () => {
+  // Promise: recovery-of-readers
+  test.each([true, false])('with the reason, and warns unless a loop gets it (loop: %s)', async (hasLoop) => {
+    const warnings = spyOnWarnings();
+    const rig = new Rig();
+    if (hasLoop) void rig.consume();
+    await rig.accept();
+    await rig.push(1, pair(1), { caughtUp: true });
+    expect(rig.mirror.error).toBeUndefined();
+    await rig.push(1, [], { ended: { code: 'PERMISSION_DENIED', message: 'no policy allows it' } });
+    expect(rig.mirror.error).toMatchObject({ code: 'PERMISSION_DENIED' });
+    expect(warnings()).toEqual(
+      hasLoop ? [] : [expect.stringMatching(/mirror has ended.*no policy allows it/)],
+    );
+  });
+
+  test('without a warning if its program has ended it', async () => {
+    const warnings = spyOnWarnings();
+    const controller = new AbortController();
+    const [aborted, closed] = [new Rig({ signal: controller.signal }), new Rig()];
+    controller.abort();
+    void closed.client.close();
+    await Promise.all([aborted.world.settle(), closed.world.settle()]);
+    expect(warnings()).toEqual([]);
+  });
+
   test('with the error of a refusal, and takes nothing from the unfinished catch-up before it', async () => {
     const rig = await following();
     await rig.push(2, [change('k/cert', 2)], { catchingUpTo: 3 });

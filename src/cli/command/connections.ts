@@ -6,6 +6,10 @@ import { rememberedServers } from './servers-directory.ts';
 
 export { relayOfProfile } from '../../client/index.ts';
 
+const ignore = (): void => undefined;
+/** The commands report problems in their own words. */
+const quietLogger = { debug: ignore, info: ignore, warn: ignore };
+
 export const connect = async (profileFile: string, tokenFile?: string): Promise<CommandClient> => {
   const hasLogin = !tokenFile && sectionOfProfile(profileFile, 'login') !== undefined;
   const login = hasLogin ? loadProfile(profileFile).login : undefined;
@@ -13,6 +17,7 @@ export const connect = async (profileFile: string, tokenFile?: string): Promise<
   if (login !== undefined) await consoleToken(login);
   return connectWithProfile(profileFile, {
     name: 'futurestore',
+    logger: quietLogger,
     ...rememberedServers(),
     ...(tokenFile && { tokenFile }),
   });

@@ -1,7 +1,8 @@
 /**
  * What all parts of the client build on: the environment that gives them sockets, time and randomness, the timers that run on it, and
- * the errors. May call protocol, and names a type of client/sealed. It does no I/O of its own.
+ * the errors. May call protocol, and names a type of client/sealed. Its only I/O is a warning of the process.
  */
+export { reportBackgroundError } from './background-errors.ts';
 export type {
   ClientEnvironment,
   ClientLogger,

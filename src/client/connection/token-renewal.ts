@@ -1,4 +1,5 @@
 /** Sends a newer token on the present connection before the old one expires. */
+import { reportBackgroundError } from '../base/index.ts';
 import type { ClientLogger } from '../base/index.ts';
 import type { Link } from './link.ts';
 import { currentToken, tokenError } from './tokens.ts';
@@ -50,12 +51,16 @@ export class TokenRenewal {
       },
       (error: unknown) => {
         finish();
-        logger?.warn({ problem: tokenError(error).message, remainingMs }, 'the token was not renewed');
+        reportBackgroundError(
+          logger,
+          { problem: tokenError(error).message, remainingMs },
+          'the token was not renewed',
+        );
       },
     );
   }
 
   refused(problem: string): void {
-    this.#options.logger?.warn({ problem }, 'the token was not renewed');
+    reportBackgroundError(this.#options.logger, { problem }, 'the token was not renewed');
   }
 }

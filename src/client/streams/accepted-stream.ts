@@ -14,6 +14,7 @@
 import { Queue } from '../../lib/collections/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { StreamOpen } from '../../protocol/index.ts';
+import { reportBackgroundError } from '../base/index.ts';
 import type { ClientEnvironment, ClientLogger } from '../base/index.ts';
 import { ChangeNotifier, Channel, textBytesMax } from './channel.ts';
 import type { PacketAfterOpen, Wire } from './channel.ts';
@@ -270,7 +271,11 @@ export class AcceptedStream implements IncomingStream {
   #errorForOpener(error: unknown): FuturestoreError {
     if (error instanceof FuturestoreError) return error;
     const { order, name } = this.#openPacket;
-    this.#context.logger?.warn({ err: error, order, kind: name }, 'failed to serve a stream');
+    reportBackgroundError(
+      this.#context.logger,
+      { err: error, order, kind: name },
+      'failed to serve a stream',
+    );
     return new FuturestoreError(
       'INTERNAL',
       `the node failed to serve its ${name} stream: see the log of its relay`,
