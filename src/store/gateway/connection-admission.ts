@@ -8,7 +8,7 @@ import { closeCodes } from '../../protocol/index.ts';
 import type { Scope } from '../../protocol/scopes/index.ts';
 import type { OpenedSession } from '../server/index.ts';
 import type { AccessInForce } from './access/access.ts';
-import type { RevocationChecks } from './access/revocation-checks.ts';
+import { revokedByClockProblem, type RevocationChecks } from './access/revocation-checks.ts';
 import type { AgentConnection } from './connection/connection.ts';
 import { principalText } from './identity/identity.ts';
 import type { Identity } from './identity/identity.ts';
@@ -40,14 +40,22 @@ export class ConnectionAdmission {
     this.#currentAccess = currentAccess;
   }
 
+  #refuseRevoked(connection: AgentConnection, identity: Identity, isNew: boolean): void {
+    const isCertain = this.#currentAccess().certainRevocations.find(identity.credential) !== undefined;
+    const principal = principalText(identity);
+    if (isCertain && isNew) this.#revocationChecks.start(connection, principal);
+    else if (isCertain) connection.revoke();
+    else if (!isNew) connection.revoke(closeCodes.unauthenticated, revokedByClockProblem);
+    else connection.closeForIdentity(closeCodes.unauthenticated, revokedByClockProblem, principal);
+  }
+
   /** Applies the current policies and revocations: starts the admission of a new connection, or updates the rights of an existing one. */
   applyAccess(connection: AgentConnection, identity: Identity): void {
     const { policies, revocations } = this.#currentAccess();
     const isNew = connection.identity === undefined;
     const scope = policies.scopeFor(identity.principal);
     if (revocations.find(identity.credential) !== undefined) {
-      if (isNew) this.#revocationChecks.start(connection, principalText(identity));
-      else connection.revoke();
+      this.#refuseRevoked(connection, identity, isNew);
       return;
     }
     if (isNew) {
@@ -106,7 +114,7 @@ export class ConnectionAdmission {
     if (isWithinLimit && (isRevoked || connection.ended)) principals.leave(principal);
     if (connection.ended) return;
     if (isRevoked) {
-      this.#revocationChecks.start(connection, principal);
+      this.#refuseRevoked(connection, identity, /* isNew */ true);
       return;
     }
     const scope = policies.scopeFor(identity.principal);

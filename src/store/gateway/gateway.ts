@@ -23,7 +23,11 @@ import { closeCodes } from '../../protocol/index.ts';
 import type { RealmDocument } from '../../protocol/scopes/index.ts';
 import { accessAfter, accessOfFile } from './access/access.ts';
 import type { AccessInForce } from './access/access.ts';
-import { RevocationChecks, unconfirmedRevocationProblem } from './access/revocation-checks.ts';
+import {
+  RevocationChecks,
+  revokedByClockProblem,
+  unconfirmedRevocationProblem,
+} from './access/revocation-checks.ts';
 import { AgentConnection } from './connection/connection.ts';
 import type { ConnectionOwner } from './connection/connection.ts';
 import { advertisedEndpoints } from './connection/welcome.ts';
@@ -374,7 +378,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   #accessChanged(event: Extract<GatewayEvent, { readonly kind: 'access' }>): void {
     const before = this.#access;
     this.#access = accessAfter(before, event);
-    const { policies, revocations, replicated, revision } = this.#access;
+    const { policies, revocations, certainRevocations, replicated, revision } = this.#access;
     if (replicated && policies !== before.policies) {
       this.#setup.logger.info(
         { revision },
@@ -393,6 +397,8 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
       const { identity } = connection;
       if (identity === undefined) continue;
       if (revocations.find(identity.credential) === undefined) this.#rechecks.add(connection);
+      else if (certainRevocations.find(identity.credential) === undefined)
+        connection.revoke(closeCodes.unauthenticated, revokedByClockProblem);
       else closeAsRevoked(connection, changedAtMs);
     }
     this.#rechecks.start();

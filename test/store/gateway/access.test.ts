@@ -129,6 +129,19 @@ describe('a revocation', () => {
     expect(await after.closed).toMatchObject({ code: 4013 });
   });
 
+  // Promise: revocation
+  test("that has ended by cluster time, but not by the server's clock, refuses the agent only for now", async () => {
+    rig = await startGateway();
+    const before = await rig.greeted();
+    const revived = { kind: 'access', revision: 50, document: undefined, endedCount: 1 } as const;
+    rig.gateway.deliver([{ ...revived, revocations: [web1] }]);
+    const after = await rig.agent();
+    for (const agent of [before, after]) expect(await agent.closed).toMatchObject({ code: 4501 });
+    expect(after.frames).toEqual([]);
+    rig.gateway.deliver([{ ...revived, revocations: [web1, web1] }]);
+    expect(await (await rig.agent()).closed).toMatchObject({ code: 4503 });
+  });
+
   test('of one serial number leaves another certificate of the same name alone', async () => {
     rig = await startGateway();
     const agent = await rig.greeted();

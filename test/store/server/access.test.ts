@@ -402,6 +402,7 @@ describe('a revocation', () => {
     expectEnforced();
     await setClocks(0);
     expectEnforced(theTest, undone, brief);
+    expect(cluster.access(1).at(-1)).toMatchObject({ endedCount: 3 });
     for (const unchanged of [false, true])
       expect(await ask({ kind: 'acl_restore', by: root, revocation: undone })).toMatchObject({ unchanged });
     await restartOnDay(1);

@@ -23,6 +23,8 @@ type AccessEvent = Extract<GatewayEvent, { readonly kind: 'access' }>;
 export interface AccessInForce {
   readonly policies: Policies;
   readonly revocations: Revocations;
+  /** Those that also apply by cluster time. The others apply only by this server's clock, which may be late. */
+  readonly certainRevocations: Revocations;
   /** 0 if nothing has come from the cluster. */
   readonly revision: number;
   /** Whether the policies are those of the cluster. */
@@ -32,16 +34,19 @@ export interface AccessInForce {
 export const accessOfFile = (policies: Policies): AccessInForce => ({
   policies,
   revocations: new Revocations([]),
+  certainRevocations: new Revocations([]),
   revision: 0,
   replicated: false,
 });
 
 /** The access after the event. The document compiles, because the store has already compiled it. */
 export const accessAfter = (before: AccessInForce, event: AccessEvent): AccessInForce => {
-  const { document, revision } = event;
+  const { document, revision, endedCount = 0 } = event;
   const revocations = new Revocations(event.revocations);
+  const certainRevocations =
+    endedCount === 0 ? revocations : new Revocations(event.revocations.slice(0, -endedCount));
   // The cluster has no policies of its own yet.
-  if (document === undefined) return { ...before, revocations, revision };
+  if (document === undefined) return { ...before, revocations, certainRevocations, revision };
   const previousDocument = before.policies.document;
   // If only revocations have changed, the document is the same object, and half a megabyte need not be compared.
   const isUnchanged =
@@ -50,6 +55,7 @@ export const accessAfter = (before: AccessInForce, event: AccessEvent): AccessIn
   return {
     policies: isUnchanged ? before.policies : compilePolicies(document),
     revocations,
+    certainRevocations,
     revision,
     replicated: true,
   };

@@ -16,6 +16,10 @@ const confirmWithinMs = 2_000;
 export const unconfirmedRevocationProblem =
   'the credential was revoked, but this server may be behind the cluster: connect again';
 
+/** Sent with `closeCodes.unauthenticated`, like other refusals that a wrong clock can cause, so that a running client keeps trying. */
+export const revokedByClockProblem =
+  "the credential's revocation has ended by cluster time, but not by this server's clock: check the clock";
+
 export class RevocationChecks {
   readonly #port: GatewayPort;
   /** The connections that are held back, with their principals. */

@@ -193,11 +193,14 @@ export class AccessRequests {
     const store = this.#options.store();
     const { access } = store;
     if (access === undefined) return undefined;
+    const revocations = this.#revocations().map(({ revocation }) => revocation);
+    const endedCount = revocations.length - access.revocations.length;
     return {
       kind: 'access',
       revision: store.revision,
       document: access.policies?.document,
-      revocations: this.#revocations().map(({ revocation }) => revocation),
+      revocations,
+      ...(endedCount > 0 && { endedCount }),
     };
   }
 }
