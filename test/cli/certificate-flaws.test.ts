@@ -8,7 +8,7 @@ import { ExtendedKeyUsage, ExtendedKeyUsageExtension, Extension, KeyUsageFlags }
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
 import type { ServerConfiguration } from '../../src/cli/configuration/server-configuration.ts';
-import { agentsFlaws, peersFlaws } from '../../src/cli/daemons/certificate-flaws.ts';
+import { agentsFlaws, authoritiesOf, peersFlaws } from '../../src/cli/daemons/certificate-flaws.ts';
 import { readServerConfiguration } from '../../src/cli/daemons/server-files.ts';
 import type { ServerFiles } from '../../src/cli/daemons/server-files.ts';
 import { issue, makeAuthority } from '../store/gateway/certificates.ts';
@@ -74,12 +74,35 @@ describe('the validation agrees with real TLS', () => {
     const { server, client } = await handshake(files);
     expect(peersFlaws(configuration, files, Date.now()).map(({ kind }) => kind)).toEqual(kinds);
     expect(server && client).toBe(kinds.length === 0);
-    expect(agentsFlaws(configuration, files, Date.now()).length === 0).toBe(server);
+    expect(agentsFlaws(configuration, files, Date.now(), []).length === 0).toBe(server);
+  });
+
+  test('on a certificate without its intermediate, unless the agents have that CA', async () => {
+    const root = await makeAuthority('CN=Root');
+    const middle = await makeAuthority('CN=Middle', root);
+    const leaf = await issue(middle, {
+      subject: 'CN=server-1',
+      server: true,
+      usages: [serverAuth, clientAuth],
+    });
+    for (const [cert, ca, works] of [
+      [leaf.cert, root.pem, false],
+      [`${leaf.cert}\n${middle.pem}`, root.pem, true],
+      [leaf.cert, `${middle.pem}\n${root.pem}`, true],
+    ] as const) {
+      const files = { cert, key: leaf.key, ca };
+      const realms = { agents: { tls: { issuer: ca, identity: 'cn' } } } as const;
+      const authorities = authoritiesOf({ peers: files, policies: { document: { realms } } });
+      expect((await handshake(files)).server).toBe(works);
+      expect(agentsFlaws(configuration, files, Date.now(), authorities).map(({ text }) => text)).toEqual(
+        works ? [] : [expect.stringContaining('lacks the certificate of its issuer, "Middle"')],
+      );
+    }
   });
 
   test("on a CA's own certificate in place of a server's", async () => {
     const { pem } = await makeAuthority('CN=Root');
-    const flaws = agentsFlaws(configuration, { cert: pem, key: '' }, Date.now());
+    const flaws = agentsFlaws(configuration, { cert: pem, key: '' }, Date.now(), []);
     expect(flaws.map(({ kind }) => kind)).toContain('usage');
   });
 

@@ -132,6 +132,10 @@ describe("certificates that a site's own CA renews", () => {
     ['does not allow client authentication', () => renew('peer', forAgents)],
     ['was not issued by a CA in', async () => renew('peer', forPeers, await makeAuthority('CN=Other'))],
     ['does not allow server authentication', () => renew('server', { subject: 'CN=server-1' })],
+    [
+      'lacks the certificate of its issuer',
+      async () => renew('server', forAgents, await makeAuthority('CN=Middle', site)),
+    ],
     ['is not for 127.0.0.1', () => renew('server', forPeers)],
   ])('are not used if one %s, and the status warns until that is corrected', async (problem, change) => {
     const { reload, taken, problems } = start();

@@ -277,6 +277,17 @@ describe('check-config', () => {
     expect((await check('unbound.yaml')).stdout).toContain('warning: the policy agent is unused');
   });
 
+  test('warns of a binding that makes a whole realm administrators', async () => {
+    const policies = readFileSync(at('policy.yaml'), 'utf8');
+    expect((await check('policy.yaml')).stdout).not.toContain('warning');
+    writeFileSync(at('wide.yaml'), policies.replace('principal: admin, ', ''));
+    const { code, stdout } = await check('wide.yaml');
+    expect(code).toBe(0);
+    expect(stdout).toMatch(
+      /warning: bindings\[1\] gives everyone in the realm agents the policy admin, .*acl\.change/,
+    );
+  });
+
   test.each(['net', 'token'])('says that a %s does not exist', async (kind) => {
     expect(await check('none', '--kind', kind)).toMatchObject({
       code: 2,

@@ -10,6 +10,7 @@ import { stringify } from 'yaml';
 import type { AccessState } from '../../protocol/index.ts';
 import {
   canonicalJson,
+  wideBindingWarnings,
   policiesDifferStart,
   policyChanges,
   upgradedPolicies,
@@ -78,11 +79,17 @@ const changesTo = (
   return policyChanges(emptyDocument, after);
 };
 
+const warnOfWideBindings = ({ stderr }: CommandEnvironment, document: PolicyDocument): void => {
+  for (const warning of wideBindingWarnings(document))
+    stderr.write(`futurestore: ${escapeForTerminal(warning)}\n`);
+};
+
 const diff = async (environment: CommandEnvironment, file: string, options: ClientOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const after = readPolicyFile(file);
   // Compiled only to report mistakes before connecting.
   compileFileOrThrow(file);
+  warnOfWideBindings(environment, after);
   await withClient(environment, options, async (client) => {
     const state = await client.access({ timeoutMs });
     const changes = changesTo(environment, state, after);
@@ -106,6 +113,7 @@ const apply = async (environment: CommandEnvironment, file: string, options: App
   const after = readFileToApply(file);
   // Compiled only to report mistakes before connecting.
   compileFileOrThrow(file);
+  warnOfWideBindings(environment, after);
   await withClient(environment, options, async (client) => {
     const state = await client.access({ timeoutMs });
     const changes = changesTo(environment, state, after);

@@ -2,7 +2,7 @@
  * Finds out why agents or other servers would refuse a server's certificates, although the server can load them.
  *
  * `check-config`, a start and a reload all use this validation. They differ only in what they can fall back on:
- * - `check-config` refuses every flaw, and warns of a host name.
+ * - `check-config` refuses every flaw, but only warns of a host name and an unknown issuer.
  * - A start refuses only what is certain to fail, because the alternative is no server.
  * - A reload refuses every kind of flaw that the certificate in use does not have.
  */
@@ -10,19 +10,21 @@ import type { X509Certificate } from 'node:crypto';
 import {
   certificateFacts,
   certificatesIn,
+  issuersOf,
   leadsToRoot,
   tlsRoleProblem,
   validityOf,
 } from '../../lib/certificates/index.ts';
 import { isoTime } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
+import type { PolicyDocument } from '../../protocol/scopes/index.ts';
 import { hostOf, isCertificateFor } from '../configuration/check/host-names.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import type { ServerFiles } from './server-files.ts';
 
 export interface CertificateFlaw {
   /** Only `usage` is certain to fail. The other end may trust other CAs, have a better clock, or use another host name. */
-  readonly kind: 'usage' | 'chain' | 'dates' | 'host name';
+  readonly kind: 'usage' | 'chain' | 'dates' | 'host name' | 'issuer';
   /** What is wrong with which file, and what to do. */
   readonly text: string;
 }
@@ -65,18 +67,58 @@ const hostNameFlaws = ({ agents, self }: ServerConfiguration, cert: string): Cer
   return [{ kind: 'host name', text }];
 };
 
-/** The chain is not checked, because the server does not know which CAs its agents trust. */
+/** A damaged issuer is reported when its realm is loaded. */
+const readableCertificatesIn = (pem = ''): readonly X509Certificate[] => {
+  try {
+    return certificatesIn(pem);
+  } catch {
+    return [];
+  }
+};
+
+/**
+ * The CAs that agents probably have: the servers' root, and those that issue the agents' own certificates. A Puppet agent, for example, has
+ * its CA's intermediate.
+ */
+export const authoritiesOf = (files: {
+  readonly peers: Pick<ServerFiles['peers'], 'ca'>;
+  readonly policies: { readonly document: Pick<PolicyDocument, 'realms'> };
+}): readonly X509Certificate[] => [
+  ...certificatesIn(files.peers.ca).filter(({ subject, issuer }) => subject === issuer),
+  ...Object.values(files.policies.document.realms).flatMap(({ tls }) => readableCertificatesIn(tls?.issuer)),
+];
+
+/** Only the first link of the chain is checked, because the server does not know which roots its agents trust. */
+const issuerFlaws = (
+  file: string,
+  cert: string,
+  authorities: readonly X509Certificate[],
+): CertificateFlaw[] => {
+  const leaf = leafOf(cert);
+  if (leaf.subject === leaf.issuer || issuersOf(leaf, [...certificatesIn(cert), ...authorities]).length > 0)
+    return [];
+  const text =
+    `${file} lacks the certificate of its issuer, ${JSON.stringify(certificateFacts(cert).issuer)}, so agents refuse this server ` +
+    'unless their ca has it: append it to the file';
+  return [{ kind: 'issuer', text }];
+};
+
 export const agentsFlaws = (
   configuration: ServerConfiguration,
   { cert }: ServerFiles['agents'],
   nowMs: number,
+  authorities: readonly X509Certificate[],
 ): readonly CertificateFlaw[] => {
   const leaf = leafOf(cert);
   const flaws = flawsOf(`agents would refuse this server: ${configuration.agents.cert}`, [
     ['usage', withAdvice(tlsRoleProblem(leaf, 'server'), 'use a certificate for server authentication')],
     ['dates', datesProblem(leaf, nowMs)],
   ]);
-  return [...flaws, ...hostNameFlaws(configuration, cert)];
+  return [
+    ...flaws,
+    ...hostNameFlaws(configuration, cert),
+    ...issuerFlaws(configuration.agents.cert, cert, authorities),
+  ];
 };
 
 /** Each server dials the others, and accepts their links. */
@@ -128,7 +170,7 @@ export const checkAtStart = (
   files: ServerFiles,
   { nowMs, hasPeers }: { readonly nowMs: number; readonly hasPeers: boolean },
 ): readonly CertificateFlaw[] => {
-  const ofAgents = agentsFlaws(configuration, files.agents, nowMs);
+  const ofAgents = agentsFlaws(configuration, files.agents, nowMs, authoritiesOf(files));
   const ofPeers = peersFlaws(configuration, files.peers, nowMs);
   const fatal = [...(hasPeers ? ofPeers : []), ...ofAgents].find(({ kind }) => kind === 'usage');
   if (fatal !== undefined) throw flawError(fatal);

@@ -5,7 +5,7 @@
 import { errorMessage } from '../../lib/values/index.ts';
 import type { FileReader, RunningMember } from '../../store/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
-import { agentsFlaws, flawError, peersFlaws } from './certificate-flaws.ts';
+import { agentsFlaws, authoritiesOf, flawError, peersFlaws } from './certificate-flaws.ts';
 import type { CertificateFlaw } from './certificate-flaws.ts';
 import type { ServerFiles } from './server-files.ts';
 import { readAgentsFiles, readPeersFiles, readPolicyDocument, realmFiles } from './server-files.ts';
@@ -18,7 +18,7 @@ interface ReloadLogger {
 export interface CertificateReloadDependencies {
   readonly configuration: ServerConfiguration;
   /** What the server has started with. */
-  readonly inUse: Pick<ServerFiles, 'agents' | 'peers'>;
+  readonly inUse: Pick<ServerFiles, 'agents' | 'peers' | 'policies'>;
   readonly gateway: Pick<RunningMember['gateway'], 'replaceCertificate' | 'lookForLists'>;
   readonly member: Pick<RunningMember, 'replaceFileRealms'>;
   readonly transport: Pick<RunningMember['transport'], 'replaceCertificates'>;
@@ -45,7 +45,7 @@ interface FileGroup {
 const refuseNewFlaws = (flaws: readonly CertificateFlaw[], inUse: readonly CertificateFlaw[]): void => {
   const added = flaws.find(({ kind }) => !inUse.some((flaw) => flaw.kind === kind));
   if (added === undefined) return;
-  const mayBeIntended = added.kind === 'chain' || added.kind === 'host name';
+  const mayBeIntended = added.kind !== 'usage' && added.kind !== 'dates';
   const advice = mayBeIntended ? '. If the change is intended, restart the server' : '';
   throw flawError({ ...added, text: added.text + advice });
 };
@@ -64,13 +64,15 @@ export class CertificateReload {
       return { what, paths, load, loadedVersion: version, polledVersion: version };
     };
     const inUse = { ...dependencies.inUse };
+    let { realms } = inUse.policies.document;
     this.#groups = [
       group('agents', [agents.cert, agents.key], async () => {
         const nowMs = now();
         const files = readAgentsFiles(configuration, nowMs);
+        const authorities = authoritiesOf({ peers: inUse.peers, policies: { document: { realms } } });
         refuseNewFlaws(
-          agentsFlaws(configuration, files, nowMs),
-          agentsFlaws(configuration, inUse.agents, nowMs),
+          agentsFlaws(configuration, files, nowMs, authorities),
+          agentsFlaws(configuration, inUse.agents, nowMs, authorities),
         );
         await gateway.replaceCertificate(files);
         inUse.agents = files;
@@ -85,9 +87,11 @@ export class CertificateReload {
         transport.replaceCertificates(files);
         inUse.peers = files;
       }),
-      group('realms', realmFiles(configuration), () =>
-        member.replaceFileRealms(readPolicyDocument(policyFile).realms),
-      ),
+      group('realms', realmFiles(configuration), async () => {
+        const changed = readPolicyDocument(policyFile).realms;
+        await member.replaceFileRealms(changed);
+        realms = changed;
+      }),
     ];
   }
 

@@ -8,6 +8,7 @@ import {
   canonicalJson,
   bindingNameProblems,
   PolicyError,
+  wideBindingWarnings,
 } from '../../protocol/scopes/index.ts';
 import type { PolicyChange, PolicyDocument } from '../../protocol/scopes/index.ts';
 import { FuturestoreError, type AnswerBody } from '../../protocol/index.ts';
@@ -58,16 +59,25 @@ export class PolicyFileKeeper {
 
   /** Attaches to the running server as a gateway without clients, to learn of applied policies and to submit requests. */
   watch(member: Member): void {
-    this.#applied = member.status().policies;
+    this.#setApplied(member.status().policies);
     this.#port = member.attachGateway({
       connections: 0,
       deliver: (events) => {
         for (const event of events) {
-          if (event.kind === 'access') this.#applied = event.document;
+          if (event.kind === 'access') this.#setApplied(event.document);
           else if (event.kind === 'answer') this.#answerCallbacks.get(event.request)?.(event.body);
         }
       },
     });
+  }
+
+  #setApplied(document: PolicyDocument | undefined): void {
+    const before = this.#applied;
+    this.#applied = document;
+    if (document === undefined || document === before) return;
+    const known = before === undefined ? [] : wideBindingWarnings(before);
+    for (const warning of wideBindingWarnings(document))
+      if (!known.includes(warning)) this.#logger.warn({}, `the applied policies: ${warning}`);
   }
 
   /**

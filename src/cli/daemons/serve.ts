@@ -6,7 +6,7 @@ import { setV8Flags } from '../../lib/garbage/index.ts';
 import { whenAborted } from '../../lib/waiting/index.ts';
 import type { Supervisor } from '../../orchestration/orchestrator/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { bindingNameProblems } from '../../protocol/scopes/index.ts';
+import { bindingNameProblems, wideBindingWarnings } from '../../protocol/scopes/index.ts';
 import { fileReader, filePollMs, startMember } from '../../store/index.ts';
 import type { RunningMember } from '../../store/index.ts';
 import { PolicyFileKeeper } from './policy-file-keeper.ts';
@@ -217,6 +217,8 @@ export const serve = async (
   // Invalid names in the policy file's bindings cause only a warning, because the first release accepted them.
   for (const { place, problem } of bindingNameProblems(files.policies.document))
     logger.warn({ place }, `${configuration.policyFile}: ${place}: ${problem}`);
+  for (const warning of wideBindingWarnings(files.policies.document))
+    logger.warn({}, `${configuration.policyFile}: ${warning}`);
   const fatalErrors = new FatalErrorHandler(logger);
   process.on('uncaughtException', fatalErrors.handle);
   process.on('unhandledRejection', fatalErrors.handle);

@@ -32,3 +32,4 @@ export * from './sensitive-values.ts';
 export { hasStartRule, isPublishableName, planOfRunId, requestBytesMax } from './start-rule.ts';
 export * from './token-names.ts';
 export * from './variable-sources.ts';
+export { wideBindingWarnings } from './wide-bindings.ts';

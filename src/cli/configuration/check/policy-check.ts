@@ -7,7 +7,12 @@ import type {
   RealmDocument,
   RuleDocument,
 } from '../../../protocol/scopes/index.ts';
-import { bindingNameProblems, compilePolicies, PolicyError } from '../../../protocol/scopes/index.ts';
+import {
+  bindingNameProblems,
+  compilePolicies,
+  PolicyError,
+  wideBindingWarnings,
+} from '../../../protocol/scopes/index.ts';
 import { validityProblem } from '../../access/certificate-advice.ts';
 import { credentialsIn } from '../../../lib/certificates/index.ts';
 import { readExpectations } from '../../access/expectations-file.ts';
@@ -105,6 +110,7 @@ export const checkPolicy = ({ file, nowMs }: FileToCheck): Findings => {
       { headings: ['WHO', 'WHERE', 'POLICIES'], rows: bindings.map(bindingRow) },
     ],
     warnings: [
+      ...wideBindingWarnings(document),
       ...Object.keys(policies)
         .filter((name) => !bound.has(name))
         .map((name) => `the policy ${name} is unused: no binding refers to it`),

@@ -4,10 +4,11 @@ import { dirname, resolve } from 'node:path';
 import { loadProfile, shownProxy, relayOfProfile } from '../../../client/index.ts';
 import { parseYaml } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
+import { wideBindingWarnings } from '../../../protocol/scopes/index.ts';
 import { readFactNames, readOrderSettings } from '../../../relay/index.ts';
 import { clientPemProblem } from '../../../lib/certificates/index.ts';
 import { effectiveSettings } from '../effective-settings.ts';
-import { agentsFlaws, flawError, peersFlaws } from '../../daemons/certificate-flaws.ts';
+import { agentsFlaws, authoritiesOf, flawError, peersFlaws } from '../../daemons/certificate-flaws.ts';
 import {
   readPolicyDocument,
   readServerConfiguration,
@@ -32,10 +33,10 @@ export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Finding
   const expiring = expiryWarnings(certificates, nowMs);
   const flaws = [
     ...peersFlaws(configuration, texts.peers, nowMs),
-    ...agentsFlaws(configuration, texts.agents, nowMs),
+    ...agentsFlaws(configuration, texts.agents, nowMs, authoritiesOf(texts)),
   ];
-  // A host name is only a warning, because profiles may reach the server under another name.
-  const refused = flaws.find(({ kind }) => kind !== 'host name');
+  // Two flaws are only warnings, because profiles may have another name for the server, or the missing CA.
+  const refused = flaws.find(({ kind }) => kind !== 'host name' && kind !== 'issuer');
   if (refused !== undefined) throw flawError(refused);
   return {
     what: `the settings of server ${self.id} (${self.name})`,
@@ -49,6 +50,9 @@ export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Finding
     warnings: [
       ...flaws.map(({ text }) => text),
       ...expiring,
+      ...wideBindingWarnings(texts.policies.document).map(
+        (warning) => `${configuration.policyFile}: ${warning}`,
+      ),
       ...revocationListWarnings(readPolicyDocument(configuration.policyFile).realms, nowMs),
     ],
     data: { settings, certificates },
