@@ -516,7 +516,12 @@ export class Server {
     const before = this.#raftState;
     this.#raftState = soft;
     if (soft.role === 'leader' && before.role !== 'leader') {
-      clock.lead(state.store.timeMs);
+      const byMs = clock.lead(state.store.timeMs);
+      if (byMs > 0)
+        this.#options.logger.warn(
+          { byMs },
+          'moving cluster time forward: it was behind the clocks before the outage',
+        );
       this.#parts.graceClock.lead(soft.term, state.store.timeMs, this.#parts.clusterMs());
       housekeeping.lead(state.store);
     }

@@ -66,6 +66,8 @@ describe('after all machines were paused for an hour', () => {
       const cluster = await paused(hourMs);
       await restartAll(cluster, outage * minuteMs);
       expect([minutesBehind(cluster), await stateOf(cluster, 'k')]).toEqual([behind, state]);
+      const jumps = cluster.loggedWarnings.filter(({ message }) => message.startsWith('moving cluster time'));
+      expect(jumps.map(({ byMs = 0 }) => Math.round(byMs / minuteMs))).toEqual(behind === 0 ? [60] : []);
     },
   );
 

@@ -22,6 +22,8 @@ export interface SavedLag {
   readonly behindMs: number;
   /** The cluster time at which it was saved, or 0 if unknown. Drift changes a lag, so that is minutes before the stop at most. */
   readonly atMs: number;
+  /** The operator has asked for cluster time to catch up. */
+  readonly mustCatchUp?: boolean;
 }
 
 export class ClockOffset {
@@ -31,7 +33,11 @@ export class ClockOffset {
   constructor(peerRecords: ReadonlyMap<string, Uint8Array>, catchUpTime = false) {
     const saved = (key: string): number => Number(new TextDecoder().decode(peerRecords.get(key)));
     this.#aheadMs = saved(recordKey);
-    this.savedLag = { behindMs: catchUpTime ? 0 : Math.max(0, -this.#aheadMs), atMs: saved(measuredAtKey) };
+    this.savedLag = {
+      behindMs: Math.max(0, -this.#aheadMs),
+      atMs: saved(measuredAtKey),
+      ...(catchUpTime && { mustCatchUp: true }),
+    };
   }
 
   /** How far cluster time is ahead, or negative if it is behind. Undefined if it is about right. */

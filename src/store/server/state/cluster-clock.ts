@@ -137,15 +137,19 @@ export class ClusterClock {
     this.#aheadOfLeader = undefined;
   }
 
-  /** This server leads from now on, and keeps cluster time. */
-  lead(floorMs: number): void {
+  /** This server leads from now on, and keeps cluster time. Returns by how much more than the outage that time has advanced. */
+  lead(floorMs: number): number {
     this.#advance();
     this.#leading = true;
     this.#isFromLeader = true;
     const startsFromWallClocks = this.#timeMs === undefined;
     if (startsFromWallClocks) this.#behindMs = this.#lagToKeepMs(floorMs);
     this.#set(Math.max(floorMs, this.#timeMs ?? this.#medianOfWallClocks() - this.#behindMs));
-    if (startsFromWallClocks) this.#recordGuessIfClocksDisagree(floorMs);
+    if (!startsFromWallClocks) return 0;
+    this.#recordGuessIfClocksDisagree(floorMs);
+    // If the wall clocks have been set back, there is less to catch up with.
+    const jumpMs = Math.min(this.#savedLag.behindMs - this.#behindMs, this.#medianOfWallClocks() - floorMs);
+    return Math.max(0, Math.round(jumpMs));
   }
 
   follow(): void {
@@ -155,7 +159,8 @@ export class ClusterClock {
   }
 
   #lagToKeepMs(floorMs: number): number {
-    const { behindMs, atMs } = this.#savedLag;
+    const { behindMs, atMs, mustCatchUp } = this.#savedLag;
+    if (mustCatchUp === true) return 0;
     const outageMs = this.#medianOfWallClocks() - behindMs - Math.max(floorMs, atMs);
     // If the wall clocks have been set back by most of the lag, it was they that were wrong.
     return outageMs >= -behindMs / 2 && outageMs <= shortOutageMsMax ? behindMs : 0;

@@ -213,7 +213,7 @@ export class ServerCluster {
   readonly clocks = new Map<number, ProcessClock>();
   /** The servers that were notified that they have been removed. */
   readonly removed = new Set<number>();
-  readonly loggedWarnings: { readonly id: number; readonly message: string }[] = [];
+  readonly loggedWarnings: { readonly id: number; readonly message: string; readonly byMs?: number }[] = [];
   readonly fatal: { readonly id: number; readonly error: unknown }[] = [];
   readonly #running = new Map<number, Running>();
   readonly #options: ServerClusterOptions;
@@ -270,7 +270,8 @@ export class ServerCluster {
       environment: this.time.environment(clock),
       logger: {
         ...silentLogger,
-        warn: (_fields: object, message: string) => this.loggedWarnings.push({ id, message }),
+        warn: ({ byMs }: { readonly byMs?: number }, message: string) =>
+          this.loggedWarnings.push({ id, message, ...(byMs !== undefined && { byMs }) }),
         info: (fields: object) => this.#options.onInfo?.(id, { ...fields }),
       },
       metrics: noMetrics,
