@@ -28,6 +28,7 @@ export {
   logDecidesSince,
   orchestratorSince,
   peerProtocolVersion,
+  revisedWritesSince,
   peerProtocolVersionLeast,
   policyChecksSince,
   sensitiveRuleSince,

@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 
 /** The version of the first release, and so the oldest that any server speaks. */
 export const peerProtocolVersionLeast = 7;
-export const peerProtocolVersion = 14;
+export const peerProtocolVersion = 15;
 
 /**
  * From this version on, a server tells its peers the time of its own clock, and the warnings for its operators, in its
@@ -70,6 +70,9 @@ export const sizeLimitSince = 13;
 
 /** From this version on, the log has writes with limits or refusals, and deletes expired keys to make room. */
 export const logDecidesSince = 14;
+
+/** From this version on, the log has writes whose `supersede` also replaces a TTL, and writes that need no permission. */
+export const revisedWritesSince = 15;
 
 const prefix = 'futurestore-peer/';
 

@@ -52,6 +52,8 @@ type WriteRequest = SessionOfPrincipal &
     readonly author?: string;
     /** Set if the policies deny the write. The server logs only this, so that a retry gets the same answer. */
     readonly refusal?: Failure;
+    /** Only from the orchestrator: its own upkeep, which needs no permission once all servers know this field. */
+    readonly byServer?: true;
   };
 
 /** `RequestOf` selects the protocol's requests by kind, and `RequestWith` by their effect, such as 'read'. */
@@ -130,6 +132,8 @@ export type GatewayEvent =
       /** Undefined if only revocations were applied. The policy file then still applies. */
       readonly document: PolicyDocument | undefined;
       readonly revocations: readonly Revocation[];
+      /** How many of them, at the end of the list, have ended by cluster time, but not by this server's clock. Default: none. */
+      readonly endedCount?: number;
       /** How long ago the change was written to the log; Infinity if it came in a snapshot. Absent in a gateway's first event. */
       readonly agoMs?: number;
     }

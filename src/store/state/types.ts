@@ -72,6 +72,10 @@ export type CommandBody =
       readonly limits?: WriteLimits;
       /** The write's answer, unless its session remembers one. There are no operations then. */
       readonly refusal?: Failure;
+      /** A `resolve` with `supersede` and no TTL also ends the TTL of an equal value. Older servers keep that TTL, and cannot read this. */
+      readonly isRevised?: true;
+      /** Only if `isRevised`: the servers' own upkeep, which no policy has to allow. */
+      readonly byServer?: true;
     }
   /** Attaches the session to (origin.member, origin.incarnation, connection). */
   | {

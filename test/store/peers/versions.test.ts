@@ -19,7 +19,7 @@ describe('two servers of this version', () => {
     );
     await first.signal.until(() => first.up.has(two));
     await second.signal.until(() => second.up.has(one));
-    expect([first.versions, second.versions]).toEqual([[14], [14]]);
+    expect([first.versions, second.versions]).toEqual([[15], [15]]);
     expect(presences[0]).toMatchObject({ status: { term: 11, lastIndex: 0 }, lineage: [5, 6] });
   });
 
@@ -110,16 +110,16 @@ describe('a server without a common protocol version', () => {
     ports.set(2, listener.port);
     const first = await startPeer(1, ports);
     await first.signal.until(() => first.warnings.length > 0);
-    expect(first.warnings[0]?.reason).toBe('the peer supports none of the protocol versions 7 to 14');
+    expect(first.warnings[0]?.reason).toBe('the peer supports none of the protocol versions 7 to 15');
     expect(heard).toEqual([]);
   });
 
-  test.each([6, 15])('is refused, and receives the supported versions: %d', async (version) => {
+  test.each([6, 16])('is refused, and receives the supported versions: %d', async (version) => {
     const peer = await startPeer(1, new Ports());
     expect(await answersTo(peer.transport.port, nameOf(2), hello({ version }))).toEqual([
       {
         kind: 'hello_refused',
-        reason: `this server supports protocol versions 7 to 14, not ${version}`,
+        reason: `this server supports protocol versions 7 to 15, not ${version}`,
         removed: false,
       },
     ]);

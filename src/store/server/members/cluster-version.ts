@@ -4,7 +4,7 @@
  * Links tell the versions of the members that run. For the others, the replicated state keeps the lowest version that the members had when
  * they were last seen. Older servers ignore that record.
  */
-import { logDecidesSince, peerProtocolVersion } from '../../peers/index.ts';
+import { logDecidesSince, peerProtocolVersion, revisedWritesSince } from '../../peers/index.ts';
 import type { Store } from '../../state/index.ts';
 import type { Commands } from '../requests/commands.ts';
 import type { Membership } from './membership.ts';
@@ -29,6 +29,10 @@ export class ClusterVersion {
   /** Whether all members can read writes with limits or refusals, and evictions. */
   get canLogDecide(): boolean {
     return this.#lowest >= logDecidesSince;
+  }
+
+  get canReadRevisedWrites(): boolean {
+    return this.#lowest >= revisedWritesSince;
   }
 
   /** The lowest peer protocol version of all members. 0 if one is too old to keep this record. */

@@ -19,6 +19,7 @@ import type { Commands } from './commands.ts';
 import type { InFlight } from './in-flight.ts';
 import { protectionFailure } from './protection.ts';
 import type { Reads } from './reads.ts';
+import { TtlEndings } from './ttl-endings.ts';
 
 type Write = Extract<GatewayRequest, { readonly kind: 'write' }>;
 type WriteCommand = Extract<CommandBody, { readonly kind: 'write' }>;
@@ -62,6 +63,7 @@ export class Writes {
   readonly #waitingPrincipals = new Set<string>();
   /** Null if the subject has none. */
   readonly #fileQuotas = new WeakMap<Subject, Quotas | null>();
+  readonly #ttlEndings = new TtlEndings();
 
   constructor(options: WritesOptions, owner: WritesOwner) {
     this.#options = options;
@@ -100,6 +102,7 @@ export class Writes {
 
   /** Judges the suspects that need not wait any longer. Call it at the end of each iteration. */
   advance(): void {
+    this.#ttlEndings.forgetAnswered();
     if (this.#suspectsBySession.size === 0) return;
     this.#waitingPrincipals.clear();
     const released: InFlight[][] = [];
@@ -179,6 +182,10 @@ export class Writes {
     const events = access.writeEvents(principal, operations);
     if (events !== undefined) command = { ...command, events };
     if (limits !== undefined && this.#options.clusterVersion.canLogDecide) command = { ...command, limits };
+    const { byServer } = write;
+    const mayEndTtl = this.#ttlEndings.mayEndTtl(inFlight, operations, this.#options.store());
+    if ((byServer ?? mayEndTtl) && this.#options.clusterVersion.canReadRevisedWrites)
+      command = { ...command, isRevised: true, ...(byServer && { byServer }) };
     this.#owner.submitCommand(command, inFlight);
   }
 

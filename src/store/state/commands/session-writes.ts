@@ -97,7 +97,7 @@ const decide = (
   const strictQuotas = access.strictQuotas || serverLimits !== undefined;
   let quotas = serverLimits?.quotas;
   // Once the log has policies or revocations, each write is checked against them here, in addition to the gateway's check.
-  if (access.hasReplicatedRules) {
+  if (access.hasReplicatedRules && command.byServer !== true) {
     if (session.subject === undefined) return undefined;
     const permissions = access.permissionsOf(session.subject, session.cachedPermissions);
     session.cachedPermissions = permissions;
@@ -116,6 +116,7 @@ const decide = (
     strictQuotas,
     restoreFloor: tables.renumbering.floor,
     authorship: command.authorship,
+    isRevised: command.isRevised,
     quota: quotas && new QuotaCheck(principal, quotas, futures.usage.of(principal), strictQuotas),
     size: storeBytes === undefined ? undefined : sizeCheck(futures.usage, principal, storeBytes),
   };

@@ -34,6 +34,8 @@ export interface WriteContext {
   readonly restoreFloor: number;
   /** The author to store with the values of the listed keys. */
   readonly authorship?: Authorship | undefined;
+  /** Whether `supersede` without a TTL ends the TTL of an equal value. Commands of older servers keep it. */
+  readonly isRevised?: true | undefined;
 }
 
 export type Outcome =
@@ -191,11 +193,10 @@ const settle = (slot: KeyState, operation: Settlement, context: WriteContext): O
       return inSameGeneration(slot, future, noTiedSession, payer);
     }
     case 'resolved':
-      // Resolving with the same value again is allowed, and at most renews the TTL.
+      // Resolving with the same value again is allowed, and changes at most the TTL.
       if (operation.kind === 'resolve' && isSameValue(present, operation)) {
-        return operation.ttlMs === undefined
-          ? unchanged
-          : withNewTtl(slot, present, operation.ttlMs, context);
+        if (operation.ttlMs !== undefined) return withNewTtl(slot, present, operation.ttlMs, context);
+        return operation.supersede && context.isRevised ? withoutTtl(slot, present, context) : unchanged;
       }
       if (!operation.supersede) {
         return failed(
@@ -245,6 +246,12 @@ const withNewTtl = (slot: KeyState, present: Future, ttlMs: number, context: Wri
   const expiresAtMs = context.nowMs + ttlMs;
   if (present.expiresAtMs === expiresAtMs) return unchanged;
   const future = { ...present, expiresAtMs, revision: context.revision, changedAtMs: context.nowMs };
+  return inSameGeneration(slot, future, noTiedSession, slot.payer);
+};
+
+const withoutTtl = (slot: KeyState, { expiresAtMs, ...rest }: Future, context: WriteContext): Outcome => {
+  if (expiresAtMs === undefined) return unchanged;
+  const future = { ...rest, revision: context.revision, changedAtMs: context.nowMs };
   return inSameGeneration(slot, future, noTiedSession, slot.payer);
 };
 

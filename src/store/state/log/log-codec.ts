@@ -33,13 +33,19 @@ import {
   tryDecodePlainWrite,
   varintTag,
 } from './write-codec.ts';
-import { guardedWriteFromMessage, writeFromMessage, writeToMessage } from './write-messages.ts';
+import {
+  guardedWriteFromMessage,
+  revisedWriteFromMessage,
+  writeFromMessage,
+  writeToMessage,
+} from './write-messages.ts';
 
 type CommandMessage = messages.log.Command.$Properties;
 type CommandBodyMessage = Pick<
   messages.log.Command.$Properties,
   | 'write'
   | 'guardedWrite'
+  | 'revisedWrite'
   | 'evict'
   | 'sessionOpen'
   | 'sessionClose'
@@ -241,6 +247,7 @@ const bodyFromMessage = (message: CommandBodyMessage): CommandBody => {
   const { write, sessionOpen, sessionClose, sessionDetach, serverStarted, serverLost, expire } = message;
   if (isGiven(write)) return writeFromMessage(write);
   if (isGiven(message.guardedWrite)) return guardedWriteFromMessage(message.guardedWrite);
+  if (isGiven(message.revisedWrite)) return revisedWriteFromMessage(message.revisedWrite);
   if (isGiven(sessionOpen)) {
     return {
       kind: 'session_open',

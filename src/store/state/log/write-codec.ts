@@ -30,8 +30,13 @@ const sequenceTag = varintTag(3);
 const answeredBelowTag = varintTag(4);
 const operationsTag = lengthDelimitedTag(5);
 
-export const isPlainWrite = ({ authorship, events, limits, refusal }: CommandOf<'write'>): boolean =>
-  (authorship ?? events ?? limits ?? refusal) === undefined;
+export const isPlainWrite = ({
+  authorship,
+  events,
+  limits,
+  refusal,
+  isRevised,
+}: CommandOf<'write'>): boolean => (authorship ?? events ?? limits ?? refusal ?? isRevised) === undefined;
 
 export const encodePlainWrite = (
   writer: PlainWriter,

@@ -21,8 +21,8 @@ const quotaNames = ['pending', 'keys', 'storedBytes'] as const;
 
 export const writeToMessage = (
   command: Write,
-): { write: WriteMessage } | { guardedWrite: GuardedMessage } => {
-  const { authorship, events, limits, refusal } = command;
+): { write: WriteMessage } | { guardedWrite: GuardedMessage } | { revisedWrite: GuardedMessage } => {
+  const { authorship, events, limits, refusal, isRevised, byServer } = command;
   const write = {
     sessionId: sessionToBytes(command.session),
     principal: command.principal,
@@ -32,15 +32,16 @@ export const writeToMessage = (
     ...(authorship && { authorship: { ...authorship, keys: [...authorship.keys] } }),
     ...(events && { events: { lastNumber: numberToSend(events.lastNumber), notes: [...events.notes] } }),
   };
-  if (limits === undefined && refusal === undefined) return { write };
-  return {
-    guardedWrite: {
-      write,
-      ...(limits?.storeBytes !== undefined && { storeBytes: numberToSend(limits.storeBytes) }),
-      ...(limits?.quotas && { quotas: quotasToMessage(limits.quotas) }),
-      ...(refusal && { refusal: failureToMessage(refusal) }),
-    },
+  if ((limits ?? refusal ?? isRevised) === undefined) return { write };
+  const guarded = {
+    write,
+    ...(limits?.storeBytes !== undefined && { storeBytes: numberToSend(limits.storeBytes) }),
+    ...(limits?.quotas && { quotas: quotasToMessage(limits.quotas) }),
+    ...(refusal && { refusal: failureToMessage(refusal) }),
   };
+  return isRevised
+    ? { revisedWrite: { ...guarded, ...(byServer && { byServer }) } }
+    : { guardedWrite: guarded };
 };
 
 const quotasToMessage = (quotas: Quotas): QuotasMessage => {
@@ -81,6 +82,12 @@ export const guardedWriteFromMessage = ({ write, storeBytes, quotas, refusal }: 
     ...(isGiven(refusal) && { refusal: failureFromMessage(refusal) }),
   };
 };
+
+export const revisedWriteFromMessage = (message: GuardedMessage): Write => ({
+  ...guardedWriteFromMessage(message),
+  isRevised: true,
+  ...(message.byServer === true && { byServer: true }),
+});
 
 const quotasFromMessage = (message: QuotasMessage): Quotas => {
   const quotas = { pending: Infinity, keys: Infinity, storedBytes: Infinity };

@@ -156,6 +156,7 @@ export class HistoryMaker {
       sequence: this.#sequence,
       answeredBelow: this.#sequence,
       operations: writes.map(operationOf),
+      isRevised: true,
     });
     if (result.kind === 'written') return result.result.results;
     return { error: result.kind === 'failed' ? result.failure.code : 'INTERNAL' };

@@ -278,6 +278,7 @@ export class Leader {
     if (sequence === next) this.#sequences.set(id, next);
     const answeredBelow = Math.max(0, sequence - unanswered);
     const origin = { member: 1, incarnation: 1, request: 1 };
-    return { origin, kind: 'write', session: id, principal, sequence, answeredBelow, operations };
+    const revised = sequence % 3 !== 0 && { isRevised: true as const };
+    return { origin, kind: 'write', session: id, principal, sequence, answeredBelow, operations, ...revised };
   }
 }

@@ -147,7 +147,7 @@ export class Model {
         );
         const known = (session.answers[command.sequence] ??= {
           request,
-          answer: this.#batch(command.operations, command.session, command.principal),
+          answer: this.#batch(command.operations, command.session, command.principal, command.isRevised),
         });
         return known.request === request ? known.answer : 'STALE_REQUEST';
       }
@@ -320,12 +320,12 @@ export class Model {
     return configured.length > 0 && !configured.includes(member) && members[member] === undefined;
   }
 
-  #batch(operations: readonly Operation[], session: string, principal: string): unknown {
+  #batch(operations: readonly Operation[], session: string, principal: string, isRevised = false): unknown {
     const before = structuredClone(this.s);
     const results: { generation: number; state: string; revision: number; unchanged: boolean }[] = [];
     for (const [number, operation] of operations.entries()) {
       try {
-        results.push(this.#operate(operation, session, principal));
+        results.push(this.#operate(operation, session, principal, isRevised));
       } catch (error) {
         if (!(error instanceof Refused)) throw error;
         const { futures, deleted } = before;
@@ -337,7 +337,7 @@ export class Model {
     return { revision: changed ? this.s.revision : this.s.revision - 1, results };
   }
 
-  #operate(o: Operation, session: string, principal: string) {
+  #operate(o: Operation, session: string, principal: string, isRevised: boolean) {
     const { s } = this;
     const f = s.futures[o.key];
     const { ifRevision, ifGeneration, ifAbsent } = o.preconditions;
@@ -400,6 +400,11 @@ export class Model {
         if (f !== undefined && state === 'resolved') {
           const same = o.kind === 'resolve' && f.value === String(o.value) && f.contentType === o.contentType;
           if (same && f.sensitive === o.sensitive) {
+            if (isRevised && o.supersede && o.ttlMs === undefined && f.expiresAtMs !== undefined) {
+              delete f.expiresAtMs;
+              change(f, {});
+              return result(false);
+            }
             if (o.ttlMs === undefined || f.expiresAtMs === s.timeMs + o.ttlMs) return result(true);
             change(f, { expiresAtMs: s.timeMs + o.ttlMs });
             return result(false);

@@ -1,0 +1,88 @@
+import { expect, test } from 'vitest';
+import { resolveOperation } from '../../../src/client/index.ts';
+import { revisedWritesSince } from '../../../src/store/peers/index.ts';
+import { decodeCommand, type Command } from '../../../src/store/state/index.ts';
+import { ServerCluster } from './support/server-cluster.ts';
+
+const recordForwarded = (cluster: ServerCluster, follower: number, leader: number): Command[] => {
+  const forwarded: Command[] = [];
+  cluster.network.lose(follower, leader, ({ forward }) => {
+    forwarded.push(...forward.map(decodeCommand));
+    return false;
+  });
+  return forwarded;
+};
+
+/** Writes a value with a TTL, and then again without one. Returns the key on each running server after that TTL. */
+const writtenTwice = async (
+  cluster: ServerCluster,
+  key: string,
+  supersede: boolean,
+  servers = cluster.ids,
+) => {
+  const writer = await cluster.node(cluster.followers[0] ?? 0, key);
+  for (const options of [{ ttlMs: 1000 }, { supersede }])
+    expect(await cluster.answer(writer, writer.write([resolveOperation(key, 'on', options)]))).toMatchObject({
+      kind: 'written',
+    });
+  await cluster.time.run(3000);
+  return servers.map((id) => cluster.server(id).inspect().store.get(key));
+};
+
+// Promise: consistent-expiry
+test.each([
+  { supersede: true, state: 'resolved' },
+  { supersede: false, state: 'expired' },
+])(
+  'the same value without a TTL, with supersede $supersede, is $state later',
+  async ({ supersede, state }) => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    await cluster.time.run(2000);
+    expect(await writtenTwice(cluster, 'k', supersede)).toMatchObject(
+      cluster.ids.map(() => ({ state, generation: 1 })),
+    );
+  },
+);
+
+test('the TTL also ends if its write is still unanswered, and other writes stay readable for a rollback', async () => {
+  const cluster = await ServerCluster.start({ servers: 3 });
+  await cluster.time.run(2000);
+  const [leader = 0, follower = 0] = [cluster.leader, ...cluster.followers];
+  const forwarded = recordForwarded(cluster, follower, leader);
+  const writer = await cluster.node(follower, 'web1');
+  const put = (value: string, ttl = {}): number =>
+    writer.write([resolveOperation('k', value, { supersede: true, ...ttl })]);
+  put('on', { ttlMs: 1000 });
+  await cluster.answer(writer, put('on'));
+  await cluster.time.run(3000);
+  expect(cluster.server(leader).inspect().store.get('k')?.state).toBe('resolved');
+  forwarded.length = 0;
+  await cluster.answer(writer, put('on'));
+  await cluster.answer(writer, put('on', { ttlMs: 1000 }));
+  await cluster.time.run(100);
+  await cluster.answer(writer, put('off'));
+  expect(forwarded.map((command) => 'isRevised' in command)).toEqual([false, false, false]);
+});
+
+// Promise: mixed-versions
+test('an older member, even one that is down, gets no such write, so all servers keep the TTL', async () => {
+  const cluster = await ServerCluster.start({ servers: 3 });
+  const [leader = 0, follower = 0, third = 0] = [cluster.leader, ...cluster.followers];
+  const forwarded = recordForwarded(cluster, follower, leader);
+  const restartWith = async (version: number): Promise<void> => {
+    await cluster.stop(third);
+    cluster.network.versions.set(third, version);
+    await cluster.start(third);
+    await cluster.time.run(2000);
+  };
+  const [expired, resolved] = [{ state: 'expired' }, { state: 'resolved' }];
+  await restartWith(revisedWritesSince - 1);
+  expect(await writtenTwice(cluster, 'up', true)).toMatchObject([expired, expired, expired]);
+  await cluster.stop(third);
+  expect(await writtenTwice(cluster, 'down', true, [leader, follower])).toMatchObject([expired, expired]);
+  expect(forwarded.filter(({ kind }) => kind === 'write')).toHaveLength(4);
+  expect(forwarded.filter((command) => 'isRevised' in command)).toEqual([]);
+  await cluster.start(third);
+  await restartWith(revisedWritesSince);
+  expect(await writtenTwice(cluster, 'upgraded', true)).toMatchObject([resolved, resolved, resolved]);
+});
