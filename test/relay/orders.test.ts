@@ -7,7 +7,7 @@ import { textOf, type Client } from '../../src/client/index.ts';
 import { orderResultKey, packagePartKey, readNodeRecord } from '../../src/orchestration/plans/index.ts';
 import type { Order, Work } from '../../src/orchestration/plans/index.ts';
 import { encryptCatalog, makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
-import { FuturestoreError, sealedContentType, type Operation } from '../../src/protocol/index.ts';
+import { FuturestoreError, limits, sealedContentType, type Operation } from '../../src/protocol/index.ts';
 import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { Notifier } from '../../src/relay/notifier.ts';
 import { NodePackages } from '../../src/relay/orders/encrypted-catalogs.ts';
@@ -494,7 +494,7 @@ test('a node record that the policies refuse is written again later', async () =
   expect(written).toEqual(['nodes/web1/relay', 'nodes/web1/relay']);
 });
 
-test('a node record ends a week after its node was last there, and each day renews it', async () => {
+test('a node record outlasts any outage of the servers, and each day renews it', async () => {
   const written: Operation[] = [];
   const over = new AbortController();
   const kept = maintainNodeRecord(
@@ -510,9 +510,28 @@ test('a node record ends a week after its node was last there, and each day rene
   await expect.poll(() => written.length).toBeGreaterThan(2);
   over.abort();
   await expect(kept).rejects.toThrow();
-  expect(written[0]).toMatchObject({ key: 'nodes/web1/relay', ttlMs: 7 * 24 * 3600 * 1000 });
+  expect(written[0]).toMatchObject({ key: 'nodes/web1/relay', ttlMs: limits.durationMsMax });
   // The same value again is no change for anybody who follows the node record.
   expect(new Set(written.map((operation) => JSON.stringify(operation))).size).toBe(1);
+});
+
+test('a node record is still published if a policy limits TTLs to a month', async () => {
+  const committed: string[] = [];
+  const over = new AbortController();
+  const kept = maintainNodeRecord(
+    { connected: { principal: 'agents:web1' }, changed: new Notifier() },
+    (operation) => {
+      if (operation.kind === 'resolve' && (operation.ttlMs ?? Infinity) > 30 * 24 * 3600 * 1000)
+        return Promise.resolve({ state: 'failed', error: { code: 'LIMIT_EXCEEDED' } });
+      committed.push(operation.key);
+      return Promise.resolve({ state: 'committed' });
+    },
+    () => ({ version: 'test', takes: [], start: 's' }),
+    over.signal,
+  );
+  await expect.poll(() => committed).toEqual(['nodes/web1/relay']);
+  over.abort();
+  await expect(kept).rejects.toThrow();
 });
 
 describe('a node refuses', () => {

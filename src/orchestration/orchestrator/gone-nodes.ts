@@ -1,8 +1,10 @@
 /**
  * Deletes the status records of nodes that have been offline for a week. Their values, and turns that they keep, stay.
  *
- * Only time in which the servers ran counts. Each sweep adds it up in the store, so the count outlasts elections and restarts.
+ * Only time in which the servers ran counts. Each sweep adds it up in the store, so the count outlasts elections and restarts. No other
+ * timer ends a node, except the TTL of an older relay's record.
  */
+import { dayMs } from '../../lib/values/index.ts';
 import { limits, type Future, type Operation } from '../../protocol/index.ts';
 import {
   connectionKey,
@@ -37,8 +39,13 @@ const stepMsMax = 2 * sweepEachMs;
 const isOpen = (future: Future | undefined): boolean =>
   future?.state === 'pending' || future?.state === 'resolved';
 
+/** A relay renews its record daily. If the policies do not let it report its connection, nothing else shows that it runs. */
+const isUnrenewed = ({ expiresAtMs, changedAtMs }: Future, nowMs: number): boolean =>
+  expiresAtMs !== undefined && nowMs - changedAtMs > dayMs + sweepEachMs;
+
 /** For each node that may be offline, or was at the last sweep: a future that it has left behind. */
 function* absentNodes({ store }: Context): Coroutine<ReadonlyMap<string, Future>> {
+  const nowMs = yield* store.clusterTimeMs();
   const absent = new Map<string, Future>();
   // A kept turn that an operator releases outlasts the other records.
   yield* store.scan([turnsGrantedPattern], { values: false }, (future) => {
@@ -49,7 +56,8 @@ function* absentNodes({ store }: Context): Coroutine<ReadonlyMap<string, Future>
     { values: false },
     (future) => {
       const node = nodeOfKey(future.key) ?? '';
-      if (future.key === offlineTimeKey(node) || !isOpen(future)) absent.set(node, future);
+      if (future.key === offlineTimeKey(node) || !isOpen(future) || isUnrenewed(future, nowMs))
+        absent.set(node, future);
     },
   );
   return absent;
@@ -89,8 +97,21 @@ const countOperation = (node: string, offlineMs: number, before: Future | undefi
 const refusalOf = (outcome: WriteOutcome): string | undefined =>
   outcome.kind === 'refused' ? outcome.failure.message : undefined;
 
+/** Uses the node's permissions, which also work beside older servers. Only if it has lost them, the servers write as themselves. */
+function* write(
+  { store }: Context,
+  producer: string,
+  operations: readonly Operation[],
+  attribution?: Parameters<Context['store']['write']>[2],
+): Coroutine<WriteOutcome> {
+  const outcome = yield* store.write(producer, operations, attribution);
+  if (outcome.kind !== 'refused') return outcome;
+  const own = yield* store.writeAsServer(operations);
+  return own.kind === 'refused' ? outcome : own;
+}
+
 function* forget(
-  { store, logger }: Context,
+  context: Context,
   node: string,
   leftovers: readonly Future[],
   trace: Future,
@@ -99,14 +120,14 @@ function* forget(
   const rank = ({ key }: Future): number => [offlineTimeKey(node), trace.key].lastIndexOf(key);
   const deletions = leftovers.toSorted((one, other) => rank(one) - rank(other)).map(deleteIfUnchanged);
   for (const batch of inBatches(deletions, limits.operationsPerWriteMax)) {
-    const outcome = yield* store.write(trace.producer, batch);
+    const outcome = yield* write(context, trace.producer, batch);
     if (outcome.kind !== 'written') return refusalOf(outcome);
   }
-  if (deletions.length > 0) logger.info({ node }, 'forgot a node that has been offline for a week');
+  if (deletions.length > 0) context.logger.info({ node }, 'forgot a node that has been offline for a week');
   return undefined;
 }
 
-/** Writes with the node's own permissions. Returns the reason if a gone node has lost them. */
+/** Returns the reason if a gone node cannot be forgotten. */
 function* countOrForget(context: Context, node: string, trace: Future): Coroutine<string | undefined> {
   const { store } = context;
   const status = new Map<string, Future>();
@@ -115,25 +136,29 @@ function* countOrForget(context: Context, node: string, trace: Future): Coroutin
   });
   const count = yield* store.get(offlineTimeKey(node));
   const connection = status.get(connectionKey(node));
-  const isRegistered = isOpen(status.get(nodeRecordKey(node)));
+  const stored = status.get(nodeRecordKey(node));
+  const record = isOpen(stored) ? stored : undefined;
+  const nowMs = yield* store.clusterTimeMs();
   // An older relay, or a node without one, has only a record.
-  if (connection === undefined ? isRegistered : isOpen(connection)) {
-    if (count !== undefined) yield* store.write(count.producer, [deleteIfUnchanged(count)]);
+  if (connection === undefined ? record !== undefined && !isUnrenewed(record, nowMs) : isOpen(connection)) {
+    if (count !== undefined) yield* write(context, count.producer, [deleteIfUnchanged(count)]);
     return undefined;
   }
   const leftovers = leftoversOf(node, status);
   const last = lastCount(leftovers, count);
   if (last === undefined) return yield* forget(context, node, leftovers, trace);
   // Negative if cluster time was set back.
-  const elapsedMs = (yield* store.clusterTimeMs()) - last.atMs;
+  const elapsedMs = nowMs - last.atMs;
   const offlineMs = last.offlineMs + Math.min(Math.max(0, elapsedMs), stepMsMax);
+  // A record without a TTL is not a relay's: the PuppetDB service has taken the node over.
+  const isTakenOver = record !== undefined && record.expiresAtMs === undefined;
   if (offlineMs >= nodeGoneAfterMs)
-    return isRegistered ? undefined : yield* forget(context, node, leftovers, trace);
+    return isTakenOver ? undefined : yield* forget(context, node, leftovers, trace);
   if (Math.abs(elapsedMs) < stepMsMin) return undefined;
   // As the producer too, so that the count can be deleted with the same permissions.
   const { producer } = trace;
   const operation = countOperation(node, offlineMs, count);
-  const outcome = yield* store.write(producer, [operation], { producer, author: undefined });
+  const outcome = yield* write(context, producer, [operation], { producer, author: undefined });
   return elapsedMs >= nodeGoneAfterMs ? refusalOf(outcome) : undefined;
 }
 

@@ -43,7 +43,7 @@ export type ServerRequestBody =
       /** The identity whose permissions apply to the session's writes. It can differ from the producer. */
       readonly subject: { readonly principal: Principal; readonly credential: Principal };
     })
-  | (SessionFields & RequestOf<'write'> & { readonly author?: string });
+  | (SessionFields & RequestOf<'write'> & { readonly author?: string; readonly byServer?: true });
 
 /** The orchestrator chooses the connection numbers, and never reuses one. */
 export type ServerRequest = ServerRequestBody & { readonly connection: number; readonly request: number };

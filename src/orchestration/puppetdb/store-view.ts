@@ -17,7 +17,7 @@ export interface SeenNodeRecord {
   /** Set only for a node without a relay, whose Puppet agent runs on its own schedule. */
   readonly ownSchedule: OwnSchedule | undefined;
   readonly facts: NodeRecord['facts'];
-  /** Cluster time. A relay's node record expires when the relay has been offline for a week. */
+  /** Cluster time. An older relay's node record expires when the relay has been offline for a week. */
   readonly expiredAtMs?: number;
 }
 

@@ -103,7 +103,7 @@ export const isLongOffline = (connection: NodeFacts['connection'], nowMs: number
   connection?.state === 'rejected' && nowMs - connection.changedAtMs >= nodeGoneAfterMs;
 
 /**
- * Such a node is not listed. It has lost its permissions, so the servers can neither count its time offline nor delete its records.
+ * Such a node is not listed. It has lost its permissions, so older servers can neither count its time offline nor delete its records.
  * `countedAtMs`: when they last counted that time.
  */
 export const isGone = (

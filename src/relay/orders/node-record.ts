@@ -6,7 +6,7 @@ import { dayMs } from '../../lib/values/index.ts';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import { recordContentType, writeNodeRecord } from '../../orchestration/plans/index.ts';
 import type { NodeRecord } from '../../orchestration/plans/index.ts';
-import type { Operation } from '../../protocol/index.ts';
+import { limits, type Operation } from '../../protocol/index.ts';
 import { certificateKey, connectionKey, nodeGoneAfterMs, nodeRecordKey } from '../../protocol/keys/index.ts';
 import { Notifier, until } from '../notifier.ts';
 import type { Connected, Uplink } from '../uplink.ts';
@@ -31,7 +31,22 @@ interface IdentitySource {
   readonly changed: Notifier;
 }
 
-type Write = (operation: Operation) => Promise<{ readonly state: string }>;
+type Write = (
+  operation: Operation,
+) => Promise<{ readonly state: string; readonly error?: { readonly code: string } }>;
+
+/**
+ * The servers decide when a node is gone, because a TTL would also run while they are off. This one never ends in practice: it makes each
+ * renewal a sign of life.
+ */
+const ttlMs = limits.durationMsMax;
+
+/** A policy's `ttl_max` may refuse that TTL, and allow the week that earlier releases used. */
+const writeWithinTtlMax = async (write: Write, operation: Operation): ReturnType<Write> => {
+  const outcome = await write(operation);
+  const isTooLong = outcome.error?.code === 'LIMIT_EXCEEDED' && operation.kind === 'resolve';
+  return isTooLong ? write({ ...operation, ttlMs: nodeGoneAfterMs }) : outcome;
+};
 
 interface RefreshOptions {
   /** Grows when the node's futures were found missing. `uplink.changed` notifies of that. */
@@ -124,7 +139,7 @@ const keepWritten = async (
     // `until` calls `dueOperation` again after each notification, until it returns a value.
     const operation = await until([uplink.changed, timerFired, ...changeNotifiers], dueOperation, signal);
     lossesAtLastWrite = lossCount(uplink, losses);
-    const { state } = await write(operation);
+    const { state } = await writeWithinTtlMax(write, operation);
     if (state === 'failed') {
       await timers.sleep(pauseMs, signal);
       // Back off, because outdated policies refuse the key to all nodes, and each refusal is written to the audit log.
@@ -233,7 +248,7 @@ const nodeRecordOf = (
   resolveOperation(nodeRecordKey(nodeOf(principal)), writeNodeRecord({ ...recordFields, variables }), {
     contentType: recordContentType,
     supersede: true,
-    ttlMs: nodeGoneAfterMs,
+    ttlMs,
   });
 
 const certificateOf = ({ principal }: Identity, certificate: string | undefined): Operation | undefined =>
@@ -242,5 +257,5 @@ const certificateOf = ({ principal }: Identity, certificate: string | undefined)
     : resolveOperation(certificateKey(nodeOf(principal)), certificate, {
         contentType: 'application/pem-certificate-chain',
         supersede: true,
-        ttlMs: nodeGoneAfterMs,
+        ttlMs,
       });

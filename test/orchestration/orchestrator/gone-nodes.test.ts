@@ -1,7 +1,7 @@
 /** The servers forget nodes that have been offline for a week. */
 import { afterEach, expect, test } from 'vitest';
 import { nodeStates, type StoreReader } from '../../../src/orchestration/operations/index.ts';
-import type { Future, Operation } from '../../../src/protocol/index.ts';
+import { limits, type Future, type Operation } from '../../../src/protocol/index.ts';
 import { resolveOperation, ServerCluster, type Agent } from '../../store/server/support/server-cluster.ts';
 import { declareOperation } from './support/nodes.ts';
 import { orchestrate } from './support/orchestrate.ts';
@@ -10,6 +10,7 @@ import { openPolicies } from './support/plan-cluster.ts';
 const hourMs = 3600 * 1000;
 const dayMs = 24 * hourMs;
 const week = { ttlMs: 7 * dayMs, supersede: true };
+const lasting = { ttlMs: limits.durationMsMax, supersede: true };
 let cluster: ServerCluster;
 let logged: string[];
 let supervisor: ReturnType<typeof orchestrate>;
@@ -47,12 +48,14 @@ const write = async (agent: Agent, ...operations: Operation[]): Promise<void> =>
   expect(await cluster.answer(agent, agent.write(operations))).toMatchObject({ kind: 'written' });
 
 /** Writes what a relay and the Puppet module write. */
-const join = async (name: string): Promise<Agent> => {
+const join = async (name: string, recordOptions = lasting): Promise<Agent> => {
   const agent = await cluster.node(1, name);
   await write(
     agent,
     declareOperation(`nodes/${name}/relay/connection`, true),
-    ...['relay', 'relay/certificate'].map((path) => resolveOperation(`nodes/${name}/${path}`, '{}', week)),
+    ...['relay', 'relay/certificate'].map((path) =>
+      resolveOperation(`nodes/${name}/${path}`, '{}', recordOptions),
+    ),
     ...['classes', 'run', 'runs/1', 'out/address'].map((path) =>
       resolveOperation(`nodes/${name}/${path}`, '{}', { supersede: true }),
     ),
@@ -106,11 +109,13 @@ test('a node is forgotten after a week offline, but not while it is connected', 
   await begin();
   await join('connected');
   (await join('gone')).close();
+  (await join('older', week)).close();
   const late = await join('late');
   await passDays(4);
   late.close();
   await passDays(6);
   expect(await keys('nodes/gone/**')).toEqual(['nodes/gone/out/address']);
+  expect(await keys('nodes/older/**')).toEqual(['nodes/older/out/address']);
   expect(await keys('nodes/late/**')).toHaveLength(9);
   expect(await keys('nodes/connected/**')).toHaveLength(8);
 });
@@ -126,7 +131,7 @@ test.each([
   await passDays(3);
   for (const days of [8, 30]) {
     await outage(days * dayMs);
-    expect((await list('nodes/web1/relay')).futures).toMatchObject([{ state: 'expired' }]);
+    expect((await list('nodes/web1/relay')).futures).toMatchObject([{ state: 'resolved' }]);
     expect(await hasClasses('web1')).toBe(true);
     expect(await listedNodes()).toEqual(['web1']);
   }
@@ -183,7 +188,20 @@ test('a kept turn stays until an operator releases it, and so does what others w
   expect(await keys()).toEqual(values);
 });
 
-test('a revoked node is no longer listed after a week, and the log says how to delete its records', async () => {
+test('a node that cannot report its connection is forgotten once it has stopped renewing its record', async () => {
+  await begin();
+  const [live, gone] = [await cluster.node(1, 'live'), await cluster.node(1, 'gone')];
+  await write(gone, resolveOperation('nodes/gone/relay', '{}', lasting));
+  await write(gone, resolveOperation('nodes/relayless/relay', '{}'));
+  for (let day = 1; day <= 9; day += 1) {
+    await write(live, resolveOperation('nodes/live/relay', '{}', lasting));
+    await passDays(1);
+    if (day === 7) expect(await listedNodes()).toContain('gone');
+  }
+  expect(await keys()).toEqual(['nodes/live/relay', 'nodes/relayless/relay']);
+});
+
+test('a revoked node is forgotten after a week too', async () => {
   await begin();
   (await join('gone')).close();
   const operator = await cluster.node(1, 'operator');
@@ -195,6 +213,6 @@ test('a revoked node is no longer listed after a week, and the log says how to d
   expect(await listedNodes()).toEqual(['gone']);
   await passDays(4);
   expect(await listedNodes()).toEqual([]);
-  expect(await keys()).toHaveLength(8);
-  expect(logged.at(-1)).toContain('nodes --forget');
+  expect(await keys()).toEqual(['nodes/gone/out/address']);
+  expect(logged).toEqual([]);
 });

@@ -95,7 +95,7 @@ export const nodeStates = async (
     ? await listAll(client, offlineTimeKey(pattern), { timeoutMs })
     : [];
   const countedAtMs = new Map(counts.map(({ key, changedAtMs }) => [nodeOf(key), changedAtMs]));
-  // A node record expires when its node has been gone for a week.
+  // An older relay's record expires after a week.
   const unexpiredRecords = nodeRecords.filter(({ state }) => state === 'resolved');
   const recordByNode = new Map(unexpiredRecords.map((future) => [nodeOf(future.key), future]));
   const connectionByNode = new Map(connections.map((future) => [nodeOf(future.key), future]));

@@ -26,6 +26,8 @@ export interface ConnectionOptions {
   readonly driver: Driver;
 }
 
+type WriteMarks = Pick<Extract<ServerRequestBody, { readonly kind: 'write' }>, 'author' | 'byServer'>;
+
 export class Connection {
   readonly id: number;
   readonly #options: ConnectionOptions;
@@ -51,7 +53,11 @@ export class Connection {
   /**
    * Each write reopens the session for its `subject`, so the store applies that principal's policies, and refuses a revoked principal.
    */
-  *write(subject: Principal, operations: readonly Operation[], author?: string): Coroutine<AnswerBody> {
+  *write(
+    subject: Principal,
+    operations: readonly Operation[],
+    marks: WriteMarks = {},
+  ): Coroutine<AnswerBody> {
     this.#session ??= Buffer.from(this.#options.environment.randomBytes(16)).toString('hex');
     this.#sequence += 1;
     const session = this.#session;
@@ -77,7 +83,7 @@ export class Connection {
       // No write is ever sent again, so the server need not remember its answers to earlier ones.
       answeredBelow: sequence,
       operations,
-      ...(author !== undefined && { author }),
+      ...marks,
     });
     if (answer.kind === 'failed' && answer.failure.code === 'SESSION_EXPIRED') this.#discardSession(session);
     return answer;

@@ -18,6 +18,8 @@ const readRetryMs = 100;
 /** The cursor for the first page of a listing. Each page but the last has the following cursor in `next`. */
 const startOfListing = '';
 
+const nobody: Principal = { realm: 'system', name: 'orchestrator' };
+
 interface StoreClientOptions extends ConnectionOptions {
   readonly policies: () => Policies;
   /** `resubscribe` has failed, so the job must restart. */
@@ -157,7 +159,12 @@ export class StoreClient {
     if (attribution === undefined) return yield* this.writeAsSubject(authorized.subject, operations);
     // A connection writes under one producer's name, so an attributed write needs its own.
     const connection = this.#connect(attribution.producer);
-    const answer = yield* connection.write(authorized.subject, operations, attribution.author);
+    const { author } = attribution;
+    const answer = yield* connection.write(
+      authorized.subject,
+      operations,
+      author === undefined ? {} : { author },
+    );
     this.#connections.delete(connection.id);
     connection.close();
     return writeOutcomeOf(answer);
@@ -169,6 +176,14 @@ export class StoreClient {
    */
   *writeAsSubject(subject: Principal, operations: readonly Operation[]): Coroutine<WriteOutcome> {
     return writeOutcomeOf(yield* this.#main.write(subject, operations));
+  }
+
+  /**
+   * Writes without any permission, so neither keys nor values may come from a user's request. While an older server is a member, the
+   * replicated policies refuse it.
+   */
+  *writeAsServer(operations: readonly Operation[]): Coroutine<WriteOutcome> {
+    return writeOutcomeOf(yield* this.#main.write(nobody, operations, { byServer: true }));
   }
 
   receive(answer: Extract<ServerEvent, { kind: 'answer' }>): void {
