@@ -40,13 +40,15 @@ const isOpen = (future: Future | undefined): boolean =>
   future?.state === 'pending' || future?.state === 'resolved';
 
 /** A relay renews its record daily. If the policies do not let it report its connection, nothing else shows that it runs. */
-const isUnrenewed = ({ expiresAtMs, changedAtMs }: Future, nowMs: number): boolean =>
-  expiresAtMs !== undefined && nowMs - changedAtMs > dayMs + sweepEachMs;
+function* isCurrent({ store }: Context, record: Future | undefined): Coroutine<boolean> {
+  if (record?.expiresAtMs === undefined) return record !== undefined;
+  return (yield* store.clusterTimeMs()) - record.changedAtMs <= dayMs + sweepEachMs;
+}
 
 /** For each node that may be offline, or was at the last sweep: a future that it has left behind. */
 function* absentNodes({ store }: Context): Coroutine<ReadonlyMap<string, Future>> {
-  const nowMs = yield* store.clusterTimeMs();
   const absent = new Map<string, Future>();
+  const withoutConnection = new Map<string, Future>();
   // A kept turn that an operator releases outlasts the other records.
   yield* store.scan([turnsGrantedPattern], { values: false }, (future) => {
     if (future.state === 'expired') absent.set(nodeOfKey(future.key) ?? '', future);
@@ -56,11 +58,12 @@ function* absentNodes({ store }: Context): Coroutine<ReadonlyMap<string, Future>
     { values: false },
     (future) => {
       const node = nodeOfKey(future.key) ?? '';
-      if (future.key === offlineTimeKey(node) || !isOpen(future) || isUnrenewed(future, nowMs))
-        absent.set(node, future);
+      if (future.key === offlineTimeKey(node) || !isOpen(future)) absent.set(node, future);
+      if (future.key === connectionKey(node)) withoutConnection.delete(node);
+      else if (future.expiresAtMs !== undefined) withoutConnection.set(node, future);
     },
   );
-  return absent;
+  return new Map([...withoutConnection, ...absent]);
 }
 
 /** The futures to delete once the node is gone. */
@@ -138,9 +141,8 @@ function* countOrForget(context: Context, node: string, trace: Future): Coroutin
   const connection = status.get(connectionKey(node));
   const stored = status.get(nodeRecordKey(node));
   const record = isOpen(stored) ? stored : undefined;
-  const nowMs = yield* store.clusterTimeMs();
   // An older relay, or a node without one, has only a record.
-  if (connection === undefined ? record !== undefined && !isUnrenewed(record, nowMs) : isOpen(connection)) {
+  if (connection === undefined ? yield* isCurrent(context, record) : isOpen(connection)) {
     if (count !== undefined) yield* write(context, count.producer, [deleteIfUnchanged(count)]);
     return undefined;
   }
@@ -148,7 +150,7 @@ function* countOrForget(context: Context, node: string, trace: Future): Coroutin
   const last = lastCount(leftovers, count);
   if (last === undefined) return yield* forget(context, node, leftovers, trace);
   // Negative if cluster time was set back.
-  const elapsedMs = nowMs - last.atMs;
+  const elapsedMs = (yield* store.clusterTimeMs()) - last.atMs;
   const offlineMs = last.offlineMs + Math.min(Math.max(0, elapsedMs), stepMsMax);
   // A record without a TTL is not a relay's: the PuppetDB service has taken the node over.
   const isTakenOver = record !== undefined && record.expiresAtMs === undefined;
