@@ -35,7 +35,7 @@ import { ClientClaims } from './client-claims.ts';
 import { nameOf, stateOf } from './client-state.ts';
 import type { ConnectionState } from './connection/index.ts';
 import { Engine } from './engine.ts';
-import { clientClosed } from './base/index.ts';
+import { clientClosed, reportBackgroundError } from './base/index.ts';
 import type { ClientEnvironment, ClientLogger } from './base/index.ts';
 import { Locks } from './locks.ts';
 import type { Lock, LockOptions } from './locks.ts';
@@ -89,6 +89,7 @@ export class Client extends AdminClient {
   readonly #claims: ClientClaims;
   readonly #renewedKeys: RenewedKeys;
   readonly #locks: Locks;
+  readonly #logger: ClientLogger | undefined;
   #hasReportedClosed = false;
   /**
    * The store access for publishing what this client waits for. It bypasses the sender, whose default timeout is meant for callers'
@@ -100,11 +101,13 @@ export class Client extends AdminClient {
       this.#engine.request(awaitFirstRequest([[key]], {}), toAwaitedFuture, { signal }),
     get: async (key, signal) =>
       this.#engine.request({ kind: 'get', key, stale: false }, toFuture, { signal }),
+    report: (err, message) => reportBackgroundError(this.#logger, { err }, message),
   };
 
-  constructor(options: ClientOptions, environment: ClientEnvironment) {
+  constructor(given: ClientOptions, environment: ClientEnvironment) {
     super(() => this.#sender);
-    checkArguments('connect', connectSignature, [options]);
+    const [options] = checkArguments('connect', connectSignature, [given]);
+    this.#logger = options.logger;
     const { name = 'futurestore-client', onStateChange, logger } = options;
     const {
       sessionGraceMs = defaults.sessionGraceMs,
@@ -390,6 +393,7 @@ export class Client extends AdminClient {
       environment: this.#environment,
       subscribe: (watcher) => this.#engine.subscribe(list, { kind: 'present_state' }, signal, watcher),
       ...(localExpiry && { clock }),
+      report: (err, message) => reportBackgroundError(this.#logger, { err, patterns: list }, message),
     });
   }
 
@@ -467,7 +471,7 @@ export class Client extends AdminClient {
       onStateChange?.(state);
     } catch (error) {
       // An error in the caller's function must not stop the client.
-      logger?.warn({ err: error }, 'the onStateChange callback threw an error');
+      reportBackgroundError(logger, { err: error }, 'the onStateChange callback threw an error');
     }
   }
 }

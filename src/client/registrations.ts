@@ -1,5 +1,6 @@
 /** Keeps a value for as long as its program runs. Each renewal is the whole write, so it also brings back a value that was lost. */
 import { FuturestoreError } from '../protocol/index.ts';
+import { reportBackgroundError } from './base/index.ts';
 import type { ResolveOptions, Value } from './operation-options.ts';
 import { toResolve } from './operations.ts';
 import { defaultTtlMs, isUnanswered, RenewedKey, untilKnown } from './renewed-keys.ts';
@@ -49,7 +50,7 @@ export async function register(
       cause,
     });
     if (options.onError) options.onError(error);
-    else owner.warn(error);
+    else reportBackgroundError(owner.parts.logger, { err: cause }, `${key} is not kept registered`);
   };
   entry.renew(first, operations, reportLastingProblems(owner, first, report));
   entry.signal.addEventListener('abort', () => {

@@ -1,10 +1,9 @@
 /** What locks and registrations share: a value with a TTL that the client renews, and deletes when it is released or the client is closed. */
-import process from 'node:process';
 import { withAnySignal } from '../lib/signals/index.ts';
-import { FuturestoreError, hasErrorCode } from '../protocol/index.ts';
-import type { Operation, OperationResult } from '../protocol/index.ts';
+import { hasErrorCode } from '../protocol/index.ts';
+import type { FuturestoreError, Operation, OperationResult } from '../protocol/index.ts';
 import { toOperationResult } from './answers.ts';
-import { CallbackTimer, CancelledError, isScheduled, Timers } from './base/index.ts';
+import { CallbackTimer, CancelledError, isScheduled, reportBackgroundError, Timers } from './base/index.ts';
 import type { ClientEnvironment, ClientLogger } from './base/index.ts';
 import type { Engine } from './engine.ts';
 import { toDelete } from './operations.ts';
@@ -90,12 +89,6 @@ export class RenewedKeys {
     } catch (error) {
       if (!isReplaced(error)) throw error;
     }
-  }
-
-  warn(error: FuturestoreError): void {
-    const { logger } = this.parts;
-    if (logger === undefined) process.emitWarning(error.message, { code: 'FUTURESTORE_BACKGROUND_ERROR' });
-    else logger.warn({ err: error }, error.message);
   }
 
   changed(state: ClientState): void {
@@ -201,15 +194,13 @@ export class RenewedKey {
   async #delete(): Promise<void> {
     const [{ key }, preconditions] = [this.#value, this.#ifOwn];
     if (preconditions === undefined || this.#owner.hasFailed) return;
-    const { sender, timeoutMs } = this.#owner.parts;
+    const { sender, timeoutMs, logger } = this.#owner.parts;
     const options = { timeoutMs: Math.min(timeoutMs ?? Infinity, this.#ttlMs) };
     try {
       await sender.write([{ ...this.#value, preconditions }, toDelete(key)], () => undefined, options);
     } catch (error) {
       const isExpected = isReplaced(error) || isUnanswered(error) || hasErrorCode(error, 'CONNECTION_CLOSED');
-      const { code, message } = error as FuturestoreError;
-      if (!isExpected)
-        this.#owner.warn(new FuturestoreError(code, `${key} stays until its TTL ends: ${message}`));
+      if (!isExpected) reportBackgroundError(logger, { err: error }, `${key} stays until its TTL ends`);
     }
   }
 }
