@@ -29,7 +29,9 @@ export type {
   FutureOfEach,
 } from './awaits.ts';
 export { claimKey } from './claims.ts';
-export type { Claim, ClaimOptions, ClaimPort } from './claims.ts';
+export type { Claim, ClaimOptions, ClaimPort, ClaimResult } from './claims.ts';
+export type { Lock, LockOptions } from './locks.ts';
+export type { RegisterOptions, Registration } from './registrations.ts';
 export { consoleToken, endConsoleLogin, isConsoleUrl } from './console-login.ts';
 export type { ConsoleLogin, ConsoleToken } from './console-login.ts';
 export type {
@@ -74,6 +76,7 @@ export type { AnnouncedWait, WaitVerdict } from './announced-wait.ts';
 export type { BlockingOptions } from './blocking.ts';
 export type { TokenSource } from './connection/index.ts';
 export { Mirror } from './mirror.ts';
+export type { HeldKey, Ttls } from './mirror-renewals.ts';
 export type { MirrorPort, MirrorSource, MirrorState } from './mirror.ts';
 export { openTunnel, proxyProblem, requestRoute, shownProxy } from './connection/index.ts';
 export { connect, connectWithProfile } from './node-environment.ts';

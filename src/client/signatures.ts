@@ -6,6 +6,7 @@ import type { Check, Fields, Signature } from './argument-checks.ts';
 import type { AwaitManyOptions, AwaitOptions } from './awaits.ts';
 import type { BlockingOptions } from './blocking.ts';
 import type { ClaimOptions } from './claims.ts';
+import type { LockOptions } from './locks.ts';
 import { notSealed, preparedOperation, preparedResolve, writeSignatures } from './operation-signatures.ts';
 import type { SealOptions } from './operation-options.ts';
 import type {
@@ -23,14 +24,19 @@ import type {
   TransferOptions,
   WaitsOptions,
 } from './options.ts';
+import type { RegisterOptions } from './registrations.ts';
 import type { RequestOptions, WriteOptions } from './requests.ts';
 import type { StreamRequest } from './streams/types.ts';
 
 const { anything, string, strings, number, flag, signal, optionalString, optionalNumber } = is;
 const { optional, nullable, listOf, record, either, optionalOptions } = is;
 
-const withMethods = (...names: readonly string[]): Check =>
-  record(Object.fromEntries(names.map((name) => [name, is.function])), `an object with ${names.join(', ')}`);
+/** A function or a class can have them too. */
+const withMethods = (...names: readonly string[]): Check => {
+  const expected = `an object with ${names.join(', ')}`;
+  const methods = record(Object.fromEntries(names.map((name) => [name, is.function])), expected);
+  return (value, owner) => methods(typeof value === 'function' ? Object.create(value) : value, owner);
+};
 
 const positionFields: Fields<Position> = { clusterId: string, epoch: number, revision: number };
 
@@ -125,6 +131,20 @@ export const clientSignatures = {
   awaitMany: {
     keys: oneOrAlternatives('a pattern, or { anyOf }'),
     options: optionalOptions<AwaitManyOptions>({ ...awaiting, atLeast: optionalNumber }),
+  },
+  lock: { key: string, options: optionalOptions<LockOptions>({ ...request, ttlMs: optionalNumber }) },
+  register: {
+    key: string,
+    value: anything,
+    options: optionalOptions<RegisterOptions & SealOptions>({
+      ...request,
+      ttlMs: optionalNumber,
+      contentType: optionalString,
+      sensitive: flag,
+      onError: nullable(is.function),
+      // Ignoring it would store the value as plain text.
+      sealedFor: optional(is.never('omitted, because a registered value cannot be sealed')),
+    }),
   },
   claim: {
     key: string,
