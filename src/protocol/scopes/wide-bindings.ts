@@ -1,14 +1,14 @@
 /** Finds bindings that make a whole realm administrators, as one does that has lost its `principal`. That can be intended, so it is no error. */
 import type { PolicyDocument, RuleDocument } from './document.ts';
 
-const administrativeVerbs: readonly string[] = ['acl.change', 'member.change', 'snapshot.save'];
+const administrativeVerbs: ReadonlySet<string> = new Set(['acl.change', 'member.change', 'snapshot.save']);
 
 /** What the rule allows that only an administrator should have. */
 const powerOf = ({ allow = [], on = [] }: RuleDocument): string | undefined => {
   const verbs = [allow].flat();
   const writesAllKeys = [on].flat().includes('**') && (verbs.includes('*') || verbs.includes('resolve'));
   return (
-    verbs.find((verb) => administrativeVerbs.includes(verb)) ??
+    verbs.find((verb) => administrativeVerbs.has(verb)) ??
     (writesAllKeys ? 'writing all keys' : undefined)
   );
 };
