@@ -8,8 +8,7 @@ const powerOf = ({ allow = [], on = [] }: RuleDocument): string | undefined => {
   const verbs = [allow].flat();
   const writesAllKeys = [on].flat().includes('**') && (verbs.includes('*') || verbs.includes('resolve'));
   return (
-    verbs.find((verb) => administrativeVerbs.has(verb)) ??
-    (writesAllKeys ? 'writing all keys' : undefined)
+    verbs.find((verb) => administrativeVerbs.has(verb)) ?? (writesAllKeys ? 'writing all keys' : undefined)
   );
 };
 
