@@ -106,7 +106,11 @@ export interface CheckResult extends CheckReport {
 }
 
 /** Steps that are about to run with the caller's rights, each with the name of the user who has written it. */
-export type Preview = readonly (StepSummary & { readonly author: string })[];
+export type Preview = readonly (StepSummary & {
+  readonly author: string;
+  /** Absent if nothing but the steps above decides whether the step runs. */
+  readonly conditions?: readonly string[];
+})[];
 
 export interface Confirmation {
   /** Called after all checks. If it throws, nothing starts. */
@@ -115,8 +119,15 @@ export interface Confirmation {
 
 export type TaskResult = { readonly step: string; readonly node: string } & FetchedResult;
 
-const previewOf = (steps: readonly Step[], author: string): Preview =>
-  steps.map((step) => ({ ...stepSummary(step), author }));
+const previewOf = (
+  steps: readonly (Step & { readonly conditions?: readonly string[] })[],
+  author: string,
+): Preview =>
+  steps.map(({ conditions = [], ...step }) => ({
+    ...stepSummary(step),
+    author,
+    ...(conditions.length > 0 && { conditions }),
+  }));
 
 /** Drops all other fields, which are not part of the public API. */
 const addressOf = ({ plan, run }: RunAddress): RunAddress => ({ plan, run });

@@ -32,6 +32,10 @@ export const firstWithTurns = 'b2343633';
 /** The first one with a console. The same holds for its API and its history. */
 export const firstWithConsole = 'b8eee1d2';
 
+/** The last one without `lockstep` and `for_each`, and the first that has them. Their leaders do not record where a cancelled run stood. */
+export const lastWithoutLoops = '39ff336c';
+export const firstWithLoops = '86a4d114';
+
 /** The release that most sites upgrade from. Move it with each release. */
 export const previousRelease = '453efa64';
 

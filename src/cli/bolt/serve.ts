@@ -3,7 +3,7 @@ import { lstatSync, readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import process from 'node:process';
-import { planTexts } from '../../orchestration/operations/index.ts';
+import { planTexts, type Notice } from '../../orchestration/operations/index.ts';
 import { timeoutOf } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
@@ -71,7 +71,10 @@ export const serveBolt = async (
       // Bolt's calls read no plan files.
       source: planTexts({}),
       now: () => environment.now(),
-      notify: () => undefined,
+      // As with ssh, warnings go to the call's standard error.
+      notify: ({ kind, text }: Notice) => {
+        if (kind !== 'progress') streams.stderr(Buffer.from(`futurestore: ${text}\n`)).catch(() => undefined);
+      },
     };
     const access = nodeAccess(context, login, signer, (ms) => environment.pause(ms));
     return session.handle(login, request, access, streams);

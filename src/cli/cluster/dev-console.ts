@@ -74,7 +74,7 @@ export class DevConsole {
         logger: createLogger({ level: 'info' }, output),
       });
       if (plan !== undefined)
-        await publishPlans(this.#operationContext(client), { plan }).catch((error: unknown) => {
+        await publishPlans(this.#operationContext(environment, client), { plan }).catch((error: unknown) => {
           environment.stderr.write(`futurestore: cannot publish ${plan}: ${oneLine(String(error))}\n`);
         });
       // Login links need the record that the console publishes about itself once it has connected.
@@ -95,13 +95,13 @@ export class DevConsole {
     }
   }
 
-  #operationContext(client: Client): OperationContext {
+  #operationContext({ stderr }: CommandEnvironment, client: Client): OperationContext {
     return {
       client,
       timeoutMs,
       source: planDirectory(this.#directory),
       now: Date.now,
-      notify: () => undefined,
+      notify: ({ text }) => void stderr.write(`futurestore: ${oneLine(text)}\n`),
     };
   }
 

@@ -6,11 +6,11 @@ import {
   findRun,
   listPlanRuns,
   listShownRuns,
+  remainingStepLine,
   resumeRun,
   startPlan,
 } from '../../orchestration/operations/index.ts';
 import type { ResumePreview } from '../../orchestration/operations/index.ts';
-import { stepText, type Step } from '../../orchestration/plans/index.ts';
 import {
   clientCommand,
   collectRepeated,
@@ -25,7 +25,6 @@ import { addAnswerCommands } from './answer-commands.ts';
 import { addCheckCommands, planHelp, runHelp, runningRunHelp } from './check-commands.ts';
 import { confirm } from './confirm.ts';
 import { followRun, showRun, showSensitiveOption, showStartedRun } from './follow-command.ts';
-import { nodesText } from './plan-outline.ts';
 import { parametersHelp, paramsOption, planParameters, type ParameterOptions } from './plan-parameters.ts';
 import { addPublishCommands } from './publish-commands.ts';
 import { cancelledLine } from './run-report.ts';
@@ -128,11 +127,6 @@ const cancel = async (
 interface ResumeOptions extends PlanOptions {
   readonly yes?: true;
 }
-
-const remainingStepLine = (step: Step): string => {
-  const nameAndTargets = [step.name, nodesText(step.targets)].filter(Boolean).join(', ');
-  return `${nameAndTargets}: ${stepText(step)}`;
-};
 
 const resume = async (
   environment: CommandEnvironment,

@@ -57,6 +57,7 @@ export const runAsJson = (
     plan: address.plan,
     run: address.run,
     noop: facts.run.noop,
+    resumes: facts.run.resumes?.run,
     startedAt: isoTime(facts.startedAtMs),
     endedAt: isoTime(endedAtMs),
     outcome: result?.outcome,
@@ -96,6 +97,9 @@ const headlineOf = (
   return `${headline}: ${escapeForTerminal(cause)}`;
 };
 
+const continuationText = ({ resumes }: PlanRun): string =>
+  resumes === undefined ? '' : `It continues run ${escapeForTerminal(resumes.run)}.\n`;
+
 const writeFinishedRun = (
   output: OutputStream,
   shownRun: ShownRun,
@@ -128,8 +132,8 @@ const writeFinishedRun = (
   }
   output.write(`${headline}\n`);
   if (isRerunWait(run.plan)) return;
-  output.write('\n');
-  writeSummary(output, result);
+  output.write(`${continuationText(run)}\n`);
+  writeSummary(output, result, view);
   if (nodeOutput.length > 0) {
     output.write('\nPrinted:\n');
     writeLines(output, nodeOutput);
@@ -164,6 +168,7 @@ export const writeRun = (
     rows: Infinity,
   });
   writeLines(output, lines);
+  output.write(continuationText(facts.run));
 };
 
 export const cancelledLine = ({ run, cancelled, missedCleanups }: CancelledRun): string => {

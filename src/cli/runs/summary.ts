@@ -131,17 +131,41 @@ export const writeNoopReport = (output: OutputStream, view: PlanView, run: PlanR
     output.write('\nNothing was changed (noop).\n');
 };
 
-export const writeSummary = (output: OutputStream, result: PlanResult): void => {
-  const steps = result.steps.filter(({ name }) => parseStepName(name).node === undefined);
+/** By step outside loops, the nodes that a resumed run has skipped, because an earlier run had done their work. */
+const nodesDoneEarlier = ({ steps }: PlanView): ReadonlyMap<string, ReadonlySet<string>> => {
+  const byStep = new Map<string, ReadonlySet<string>>();
+  for (const { name, iteration, targets } of steps) {
+    const nodes = targets.filter(({ isDoneEarlier }) => isDoneEarlier).map(({ node }) => node);
+    if (iteration === undefined && nodes.length > 0) byStep.set(name, new Set(nodes));
+  }
+  return byStep;
+};
+
+/** The table counts only this run's own work. */
+export const writeSummary = (
+  output: OutputStream,
+  result: PlanResult,
+  view: PlanView = { steps: [] },
+): void => {
+  const doneEarlier = nodesDoneEarlier(view);
+  const steps = result.steps
+    .filter(({ name }) => parseStepName(name).node === undefined)
+    .map((step) => ({
+      ...step,
+      done: step.done.filter((node) => doneEarlier.get(step.name)?.has(node) !== true),
+    }));
   const hasCauses = steps.some((step) => causeCell(step) !== '');
   new Table(output, ['STEP', 'OUTCOME', 'OK', ...(hasCauses ? ['CAUSE'] : [])]).write(
     steps.map((step) => [
       escapeForTerminal(step.name),
-      outcomeCell(step),
+      doneEarlier.has(step.name) && nodeCount(step) === 0 ? 'done earlier' : outcomeCell(step),
       nodesCell(step),
       ...(hasCauses ? [causeCell(step)] : []),
     ]),
   );
+  if (doneEarlier.size > 0) output.write('\nDone in an earlier run, and not repeated:\n');
+  for (const [step, nodes] of doneEarlier)
+    output.write(`  ${escapeForTerminal(step)}: ${namesOf([...nodes])}\n`);
   const groups = failureGroupsOf(withUnnamedFailures(result));
   if (groups.length === 0) return;
   output.write('\nFailed or skipped:\n');

@@ -1,10 +1,12 @@
 /** An endpoint of the API. Its schemas check each request and each response, and make the OpenAPI document. */
 import * as v from 'valibot';
 import { isObject } from '../../lib/values/index.ts';
+import { RequestWarnings, type OperationContext } from '../../orchestration/operations/index.ts';
 import { jsonText } from '../../orchestration/plans/index.ts';
 import { HttpError } from '../http/problems.ts';
 import type { Call, Route } from '../part.ts';
 import type { Person } from '../people/person.ts';
+import { described, texts } from './fields.ts';
 
 export const apiRoot = '/api/v1';
 
@@ -47,11 +49,17 @@ export interface EndpointDefinition<
   readonly idempotencyKey?: 'honoured' | 'refused';
 }
 
+/** The person who has sent a request. The warnings of its operations go into the response. */
+export interface Caller extends Person {
+  readonly context: OperationContext;
+}
+
 interface ValidatedRequest<Params extends Fields, Query extends Fields, Body extends Fields> extends Pick<
   Call,
   'response' | 'signal'
 > {
-  readonly person: Person;
+  readonly person: Caller;
+  readonly warnings: RequestWarnings;
   readonly params: Values<Params>;
   readonly query: Values<Query>;
   readonly body: Values<Body>;
@@ -156,24 +164,52 @@ type Handler<Params extends Fields, Query extends Fields, Body extends Fields, R
   request: ValidatedRequest<Params, Query, Body>,
 ) => Promise<Result>;
 
+const callerOf = (person: Person, warnings: RequestWarnings): Caller => ({
+  get principal() {
+    return person.principal;
+  },
+  get client() {
+    return person.client;
+  },
+  get context() {
+    return warnings.contextFrom(person.context);
+  },
+  scope: () => person.scope(),
+  source: () => person.source(),
+});
+
 const routeOf = <Params extends Fields, Query extends Fields, Body extends Fields>(
   definition: EndpointDefinition<Params, Query, Body>,
   handle: Handler<Params, Query, Body, void>,
 ): Route => ({
   method: definition.method,
   path: apiRoot + definition.path,
-  handle: async (call: Call & { readonly person: Person }) =>
-    handle({
+  handle: async (call: Call & { readonly person: Person }) => {
+    const warnings = new RequestWarnings();
+    return handle({
       ...call,
+      person: callerOf(call.person, warnings),
+      warnings,
       params: validate('the path parameter', definition.params, call.params),
       query: validate('the query parameter', definition.query, queryOf(call.url, definition.query)),
       body: validate('the field', definition.body, await bodyOf(call)),
       idempotencyKey: idempotencyKeyOf(call, definition.idempotencyKey),
-    }),
+    });
+  },
 });
 
 // oxlint-disable-next-line typescript/no-generated-empty-object-type -- an object without fields is meant
 type NoFields = Record<never, never>;
+
+const warningsField = v.optional(
+  described(texts, 'What the command would print as warnings. Absent if there are none.'),
+);
+
+/** Adds the field `warnings` to a response. A loose object keeps it anyway. */
+const withWarnings = (schema: v.GenericSchema): v.GenericSchema =>
+  schema.type === 'object' && 'entries' in schema
+    ? v.object({ ...(schema.entries as Fields), warnings: warningsField })
+    : schema;
 
 /** Defines an endpoint that returns JSON. Fields outside the response's schema are dropped, so the OpenAPI document is complete. */
 export const jsonEndpoint = <
@@ -185,14 +221,15 @@ export const jsonEndpoint = <
   definition: EndpointDefinition<Params, Query, Body> & { readonly status?: 201; readonly returns: Result },
   handle: Handler<Params, Query, Body, DeepReadonly<v.InferInput<Result>>>,
 ): Endpoint => {
-  const { status = 200, returns } = definition;
+  const { status = 200 } = definition;
+  const returns = withWarnings(definition.returns);
   const route = routeOf(definition, async (request) => {
     const result = await handle(request);
-    const text = `${jsonText(v.parse(returns, result))}\n`;
+    const text = `${jsonText(v.parse(returns, { ...(result as object), ...request.warnings.fields }))}\n`;
     const headers = { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(text) };
     request.response.writeHead(status, headers).end(text);
   });
-  return { ...definition, status, route };
+  return { ...definition, status, returns, route };
 };
 
 /** Defines an endpoint whose `handle` writes the response itself. */

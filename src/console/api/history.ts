@@ -12,8 +12,7 @@ import type { HistoryDetails, HistoryEntry } from '../history/entries.ts';
 import type { History } from '../history/history.ts';
 import { HistoryQueryError } from '../history/search.ts';
 import { HttpError } from '../http/problems.ts';
-import type { Person } from '../people/person.ts';
-import { jsonEndpoint, streamEndpoint, type Endpoint } from './endpoint.ts';
+import { jsonEndpoint, streamEndpoint, type Caller, type Endpoint } from './endpoint.ts';
 import { iteration, described, instant, name, optionalText, text, texts, time } from './fields.ts';
 import { defaultLimit, pageSchema, pageQuery } from './paging.ts';
 
@@ -105,7 +104,7 @@ const orNotFound = <Found>(value: Found | undefined, what: string): Found => {
  * Adds `awaitsApproval` to a run that has asked for approval. It asks the servers: events do not show whether enough people have approved.
  */
 const withApproval = async <Entry extends HistoryEntry>(
-  { context }: Person,
+  { context }: Caller,
   found: Entry,
 ): Promise<Entry & { readonly awaitsApproval?: true }> => {
   const { plan, run, status, actions } = found;
@@ -120,7 +119,7 @@ const withApproval = async <Entry extends HistoryEntry>(
   }
 };
 
-const detailsJson = async (history: History, person: Person, found: HistoryDetails) => ({
+const detailsJson = async (history: History, person: Caller, found: HistoryDetails) => ({
   ...(await withApproval(person, found)),
   outputNote: await history.outputNote(found),
 });

@@ -39,6 +39,7 @@ export const runSchema = v.object({
   status,
   cause: v.optional(described(text, 'Why the run did not succeed.')),
   noop: v.boolean(),
+  resumes: v.optional(described(text, 'The run that this one continues.')),
   startedAtMs: time,
   endedAtMs: v.optional(time),
   steps: v.array(
@@ -57,6 +58,9 @@ export const runSchema = v.object({
           status: text,
           reason: optionalText,
           step: v.optional(described(text, 'For a node that is inside a loop now: the step that it is at.')),
+          isDoneEarlier: v.optional(
+            described(v.boolean(), 'An earlier run did the work, and this one skipped it.'),
+          ),
           attempt: v.number(),
           exitCode: v.optional(v.number()),
           data: v.optional(described(v.unknown(), "A task's result, unless it is large.")),

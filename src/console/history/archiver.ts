@@ -8,12 +8,13 @@
  * If something was deleted before it was copied, a gap is recorded: a period for which the history may be incomplete.
  */
 import {
+  awaitRecord,
   ifAllowed,
   isRerunRetry,
   listEvents,
-  type StoreReader,
+  type StoreClient,
 } from '../../orchestration/operations/index.ts';
-import { readRunFacts } from '../../orchestration/plans/index.ts';
+import { awaitsRecord, readRunFacts } from '../../orchestration/plans/index.ts';
 import { lastEventKey, type RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { parsePlanKey, planRunKey, planRunsPattern, resultKeyOfRun } from '../../protocol/keys/index.ts';
@@ -32,7 +33,7 @@ import {
 import type { EntrySummary, StoredEntry } from './records.ts';
 import { RerunChanges } from './rerun-changes.ts';
 
-export interface ArchiveClient extends Pick<StoreReader, 'get' | 'list'> {
+export interface ArchiveClient extends Pick<StoreClient, 'get' | 'list' | 'await'> {
   readonly state: { readonly kind: string; readonly server?: { readonly clusterId: string } };
   clock(options: { readonly timeoutMs: number }): Promise<number>;
 }
@@ -272,7 +273,10 @@ class Round {
     const runKey = planRunKey(plan, run);
     const keys = lacksResult ? [runKey, resultKeyOfRun(runKey)] : [runKey];
     const [runFuture, resultFuture] = await Promise.all(keys.map((key) => this.#getIfAllowed(key)));
-    const filledEntry = withFutures(entry, runFuture, resultFuture);
+    const finalResult = awaitsRecord(resultFuture)
+      ? await awaitRecord(this.#client, resultFuture, await this.#client.clock({ timeoutMs }))
+      : resultFuture;
+    const filledEntry = withFutures(entry, runFuture, finalResult);
     // If no start was seen, the run either never existed or falls into a gap that is already recorded.
     const wasStartSeen = filledEntry.summary.startedBy !== undefined;
     if (wasStartSeen && isPartial(filledEntry.summary)) this.addGap('details_missing');

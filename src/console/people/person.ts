@@ -1,7 +1,7 @@
 /** A user of the console, with a connection that has that user's permissions. */
 import type { Client, ClientState } from '../../client/index.ts';
 import { ClusterSource, scopeIn } from '../../dashboard/index.ts';
-import { planTexts, type OperationContext } from '../../orchestration/operations/index.ts';
+import { planTexts, type SilentContext } from '../../orchestration/operations/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Scope } from '../../protocol/scopes/index.ts';
 
@@ -10,8 +10,8 @@ export interface Person {
   readonly principal: string;
   /** It may be replaced, so read it for each use. The console closes it. */
   readonly client: Client;
-  /** For calling operations as this person. */
-  readonly context: OperationContext;
+  /** For calling operations as this person, once `RequestWarnings` has completed it. */
+  readonly context: SilentContext;
   /** The person's rights as the servers report them, at most a few seconds ago. */
   scope(): Promise<Scope>;
   /** The person's views of the dashboard. They are loaded at the first call. */
@@ -50,7 +50,6 @@ export const personOf = (parts: {
         // An empty set of plan files: operations must not read any from the console's machine.
         source: planTexts({}),
         now: Date.now,
-        notify: () => undefined,
         countsActor: parts.countsActor === true,
       };
     },

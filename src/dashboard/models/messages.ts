@@ -22,7 +22,13 @@ export type PageMessage =
   /** `id` is chosen by the page. The same id again replaces the topic, for example when a list is scrolled. */
   | { readonly kind: 'follow'; readonly id: number; readonly topic: Topic }
   | { readonly kind: 'leave'; readonly id: number }
-  | { readonly kind: 'act'; readonly id: number; readonly request: ActionRequest }
+  /** `seenWarnings`: those that the dialog shows. Any other keeps a run from starting. */
+  | {
+      readonly kind: 'act';
+      readonly id: number;
+      readonly request: ActionRequest;
+      readonly seenWarnings?: readonly string[];
+    }
   /** A move in a token game. Its result arrives as a change to the view. */
   | { readonly kind: 'play'; readonly move: GameMove };
 

@@ -80,6 +80,8 @@ export interface Action {
   readonly question: string;
   /** The work that nodes will do, with all parameters, for review: another user may have written it. */
   readonly work?: readonly string[];
+  /** What the viewer should know before confirming. */
+  readonly warnings?: readonly string[];
   /** For an approval: what the viewer approves. */
   readonly review?: ApprovalReview;
   /** The equivalent command, if there is one. */
@@ -99,6 +101,10 @@ export interface ActionOutcome {
   readonly text: string;
   /** A new run, which the page opens. */
   readonly opens?: { readonly plan: string; readonly run: string };
+  /** The warnings that the viewer has not seen yet. */
+  readonly warnings?: readonly string[];
+  /** Nothing was done because of them. The viewer can confirm again. */
+  readonly isHeld?: true;
 }
 
 /** Where to read more. */

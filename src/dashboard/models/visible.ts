@@ -4,7 +4,7 @@ import { isObject } from '../../lib/values/index.ts';
 /** Invisible and bidirectional control characters, except newlines, tabs, and the joiners of emoji and some scripts. */
 const misleading = /(?![\n\t\u200c\u200d])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
-const visible = (text: string): string =>
+export const visible = (text: string): string =>
   text.replace(misleading, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`);
 
 /** A replacer for `JSON.stringify`, or a reviver for `JSON.parse`. It also escapes field names, which can be user input. */

@@ -195,12 +195,12 @@ export class ClusterSource implements Source {
     return () => this.#watchers.delete(changed);
   }
 
-  async act(request: ActionRequest): Promise<ActionOutcome> {
+  async act(request: ActionRequest, seenWarnings?: readonly string[]): Promise<ActionOutcome> {
     const data = this.#data;
     if (data === undefined) throw new Error('Nothing was done: no server has been reached yet.');
     const actor = { client: data.client, principal: this.principal, nowMs: () => this.nowMs() };
     try {
-      return await performAction(actor, data.snapshot.plans, request);
+      return await performAction(actor, data.snapshot.plans, request, seenWarnings);
     } finally {
       void this.#refreshRights(data);
       data.facts.pollSoon();

@@ -113,7 +113,12 @@ const message = v.union([
   v.strictObject({ kind: v.literal('hello'), session: secret }),
   v.strictObject({ kind: v.literal('follow'), id: wholeNumber, topic: topicSchema }),
   v.strictObject({ kind: v.literal('leave'), id: wholeNumber }),
-  v.strictObject({ kind: v.literal('act'), id: wholeNumber, request: actionSchema }),
+  v.strictObject({
+    kind: v.literal('act'),
+    id: wholeNumber,
+    request: actionSchema,
+    seenWarnings: v.exactOptional(v.array(text)),
+  }),
   v.strictObject({ kind: v.literal('play'), move }),
 ]);
 

@@ -29,8 +29,8 @@ export interface Source {
   /** Cluster time. */
   nowMs(): number;
   follow(topic: Topic): TopicSubscription;
-  /** Performs an action. An error's message is shown to the user. */
-  act(request: ActionRequest): Promise<ActionOutcome>;
+  /** Performs an action. An error's message is shown to the user. With `seenWarnings`, any other warning keeps a run from starting. */
+  act(request: ActionRequest, seenWarnings?: readonly string[]): Promise<ActionOutcome>;
   /** Only a token game has moves. */
   play?(move: GameMove): void;
   /** Calls back whenever something may have changed. Returns a function that unsubscribes. */

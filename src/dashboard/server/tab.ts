@@ -55,7 +55,7 @@ export class Tab {
         this.#topics.delete(message.id);
         return;
       case 'act':
-        void this.#source.act(message.request).then(
+        void this.#source.act(message.request, message.seenWarnings ?? []).then(
           (outcome) => this.#socket.send({ kind: 'done', id: message.id, ...outcome }),
           (error: unknown) => {
             const reason = errorMessage(error);

@@ -73,7 +73,10 @@ export interface OperationContext {
   readonly source: PlanSource;
   /** This machine's time, in milliseconds since 1970. */
   readonly now: () => number;
+  /** Must reach the user. A front end that answers requests collects the notices with `RequestWarnings`. */
   readonly notify: (notice: Notice) => void;
+  /** Called after all warnings about a run, just before it is written or requested. If it throws, nothing starts. */
+  readonly beforeStart?: () => void;
   /** This process exits once the run has started, so work that exchanges files or input with it is refused. */
   readonly isDetached?: boolean;
   /**

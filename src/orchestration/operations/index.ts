@@ -12,6 +12,7 @@
  * - A refusal is an `OrchestrationError` with a `reason`. Errors of the store are passed on unchanged.
  */
 export { clusterClock, clusterTime } from './context.ts';
+export { RequestWarnings, UnseenWarningsError, type SilentContext } from './warnings.ts';
 export type {
   Notice,
   OfflineContext,
@@ -83,7 +84,9 @@ export { readOutput } from './runs/output.ts';
 export type { OrderOutput, OutputChunk, OutputRequest, RunOutput } from './runs/output.ts';
 export { rerunNodes } from './runs/rerun.ts';
 export type { LastWork } from './runs/rerun.ts';
-export { canRepeat, isResumable, resumeRun } from './runs/resume.ts';
+export { awaitRecord } from './runs/cancellation-record.ts';
+export { remainingStepLine, remainingWork, type RemainingStep } from './runs/remaining-steps.ts';
+export { canRepeat, resumeRun } from './runs/resume.ts';
 export type { ResumePreview } from './runs/resume.ts';
 export { startPlan, startWork } from './runs/start.ts';
 export type { StartedRun, StartRequest } from './runs/start.ts';

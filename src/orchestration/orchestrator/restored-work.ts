@@ -143,7 +143,8 @@ const cancelIfRunning = (futures: RestoredFutures, run: Future): CancelledRun | 
   const runFutures = [run, ...futures.list(`${run.key}/**`), ...futures.list(ordersPattern)];
   const facts = readRunFacts(new Map(runFutures.map((future) => [future.key, future])));
   if (facts === undefined) return undefined;
-  const result = cancelledResult(facts, cause);
+  // Nothing advances during a restore, so this result is already the final record.
+  const result = { ...cancelledResult(facts, cause), cancelledAtMs: futures.timeMs };
   futures.write(resolve(resultKey, writePlanResult(result)));
   // Cancel the run's open orders too, because a node could start one before the restored servers cancel it.
   const { ordersToEnd: ordersToCancel } = decide({ ...facts, result }, futures.timeMs);

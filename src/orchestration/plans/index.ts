@@ -23,6 +23,7 @@ export {
   defaultBackWithinMs,
   defaultBeginWithinMs,
   defaultTimeoutMs,
+  ordersKeptMs,
   reconnectMs,
 } from './runs/default-limits.ts';
 export { agentStepsLeft, agentStepsLeftBy, runsAgent, type AgentStepsLeft } from './engine/agent-steps.ts';
@@ -31,12 +32,7 @@ export { decide, type Decision, type EndedOrder, type NewOrder } from './engine/
 export type { TurnStart, TurnMove } from './engine/turns.ts';
 export type * from './engine/facts.ts';
 export * from './engine/order-state.ts';
-export {
-  cancellationPreconditions,
-  cancelledResult,
-  cleanupsMissedByCancelling,
-  failedResult,
-} from './engine/result.ts';
+export { cancelledResult, cleanupsMissedByCancelling, failedResult } from './engine/result.ts';
 export { readRerunWait, rerunWaitWrite, type RerunWait } from './engine/rerun-wait-record.ts';
 export { producersMax, selectProducers } from './language/rerun-wait.ts';
 export { settledTargets } from './engine/recompare.ts';
@@ -126,6 +122,14 @@ export {
 export { readPlanHeader, type DeclaredParameter } from './language/publish-settings.ts';
 export { selectorParameters } from './language/selector-parameters.ts';
 export { parseType } from './language/types.ts';
+export {
+  awaitsRecord,
+  cancellationIn,
+  cancellationRecord,
+  factsAtCancellation,
+  provisionalResult,
+  recordDueInMs,
+} from './runs/cancellation.ts';
 export { resumableRun, type FinishedRun } from './runs/resumable.ts';
 export { isUnmodifiedSinceFinish, lastStepOf } from './runs/repeat.ts';
 export { orchestratorName } from '../../protocol/events/index.ts';

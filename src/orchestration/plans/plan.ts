@@ -209,6 +209,10 @@ export interface PlanResult {
   readonly cause?: string;
   /** The window closed before all nodes had started. The schedule's next run resumes this one. */
   readonly isUnfinished?: true;
+  /** The user who cancelled the run has written this result, and its steps may be out of date. See `runs/cancellation.ts`. */
+  readonly isProvisional?: true;
+  /** Set in the record that replaces such a result: the cluster time at which that was written. */
+  readonly cancelledAtMs?: number;
   readonly steps: readonly StepResult[];
 }
 

@@ -63,7 +63,8 @@ const questionDetails = (operation: Operation): EventDetails | undefined => {
 const orchestratorDetails = (parsedKey: ParsedPlanKey, operation: Operation): EventDetails | undefined => {
   if (operation.kind !== 'resolve') return undefined;
   if (parsedKey.kind === 'run') return { kind: 'started' };
-  if (parsedKey.kind === 'result') return ended(operation);
+  // The orchestrator replaces a result only to record where a cancelled run stood. The cancellation has its event already.
+  if (parsedKey.kind === 'result') return operation.supersede ? undefined : ended(operation);
   return parsedKey.kind === 'question' ? questionDetails(operation) : undefined;
 };
 

@@ -274,6 +274,18 @@ describe('a run that has ended', () => {
     expect(cluster.matching(`nodes/*/orders/${second}/*`).map(({ key }) => key)).toEqual([
       `nodes/web2/orders/${second}/web.1`,
     ]);
+    // The status counts only this run's own work, also if a schedule has started it.
+    expect(stdout).toContain(`It continues run ${idIn(first.stdout)}.\n`);
+    expect(stdout).toMatch(
+      /^database +done earlier\nweb +changed +1 of 1\n\nDone in an earlier run, and not repeated:\n.*db1\n +web: web1\n/m,
+    );
+    expect(JSON.parse((await plan(cluster, ['status', second, '--json'])).stdout)).toMatchObject({
+      resumes: idIn(first.stdout),
+      steps: [
+        { name: 'database' },
+        { targets: [{ node: 'web1', status: 'unchanged', isDoneEarlier: true }, { status: 'changed' }] },
+      ],
+    });
     const again = await plan(cluster, ['resume', second]);
     expect([again.code, again.stderr]).toEqual([
       2,

@@ -87,12 +87,17 @@ test('an Idempotency-Key starts one run, also on two consoles at once, and never
   const body = JSON.stringify({ parameters: { version: '3' } });
   const headers = { 'content-type': 'application/json', 'idempotency-key': 'pipeline 7' };
   const answers = await Promise.all(
-    [rig.url, other.url, rig.url].map(async (url) =>
-      (await dora.fetch(`${url}/api/v1/plans/deploy/runs`, { method: 'POST', headers, body })).json(),
-    ),
+    [rig.url, other.url, rig.url].map(async (url) => {
+      const response = await dora.fetch(`${url}/api/v1/plans/deploy/runs`, { method: 'POST', headers, body });
+      return (await response.json()) as { readonly run: string; readonly warnings?: readonly string[] };
+    }),
   );
   await other.close();
-  expect(answers).toEqual([{ plan: 'deploy', run: expect.any(String) }, answers[0], answers[0]]);
+  const started = { plan: 'deploy', run: answers[0]?.run ?? '' };
+  expect(answers).toMatchObject([started, started, started]);
+  expect(answers.flatMap(({ warnings = [] }) => warnings)).toEqual(
+    Array(2).fill(expect.stringContaining(`has already started run ${started.run}`)),
+  );
   const changed = await api.call(dora, 'POST /plans/deploy/runs', { parameters: { version: '4' } }, headers);
   expect(changed.json).toMatchObject({ status: 422, reason: 'key_reused' });
   const action = { name: 'run', nodes: ['web1'] };

@@ -70,6 +70,7 @@ const deleteRun = (run: string, plan = 'deploy'): Promise<void> =>
 const changed = (methods: Partial<ArchiveClient>): ArchiveClient => ({
   state: client.state,
   clock: () => client.clock(),
+  await: (keys, options) => client.await(keys, options),
   get: (key) => client.get(key),
   list: (pattern, options) => client.list(pattern, options),
   ...methods,
@@ -124,6 +125,26 @@ describe('the archive', () => {
     }
     const { entries } = await history.search(admin, { group: 'all' });
     expect(entries.map(({ run, reruns }) => reruns?.title ?? run)).toEqual(['r3', `2 reruns: ${reason}`]);
+  });
+
+  test('has where a cancelled run really stood, and when it was cancelled', async () => {
+    const history = await open();
+    cluster.nodes.behave = (node) => (node === 'web1' ? { outcome: 'changed', runs: [] } : 'works');
+    const plan = planOfWork('release', { kind: 'agent', tags: [] }, ['web1', 'web2'], {});
+    await cluster.start({ plan, noop: false, skip: [] });
+    const web1Result = orderResultKey(orderKey('web1', 'r1', 'release.1'));
+    await cluster.until('web1 has finished', () => cluster.nodes.futures.has(web1Result));
+    await catchUp(history);
+    const outdated = writePlanResult({ outcome: 'cancelled', isProvisional: true, steps: [] });
+    await write('ann', [resolveOperation(planResultKey('release', 'r1'), outdated)]);
+    await catchUp(history);
+    expect(await history.run(admin, 'release', 'r1')).toMatchObject({
+      status: 'cancelled',
+      isPartial: false,
+      nodes: expect.arrayContaining([
+        expect.objectContaining({ node: 'web1', status: 'changed' }),
+      ]) as unknown,
+    });
   });
 
   test('has who started and approved a run, and each node’s outcome, the same on two consoles', async () => {

@@ -107,6 +107,10 @@ export class VirtualClient {
     return this.#request('listed', () => ({ kind: 'list', pattern, after, limit, values, stale: false }));
   }
 
+  await({ anyOf }: { readonly anyOf: readonly (readonly string[])[] }, { leastGeneration = 0 }) {
+    return this.#request('awaited', () => ({ kind: 'await', alternatives: anyOf, leastGeneration }));
+  }
+
   async batch(operations: readonly Operation[]) {
     const { result } = await this.#request('written', ({ session }) => {
       const sequence = (this.#sequence += 1);

@@ -1,4 +1,5 @@
 /** Checks that each start, question, answer and end of a run has exactly one event, in its own revision, and that events are numbered without gaps. */
+import { cancellationIn } from '../../../src/orchestration/plans/index.ts';
 import { eventsPattern, type RunEvent } from '../../../src/protocol/events/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { parsePlanKey } from '../../../src/protocol/keys/index.ts';
@@ -14,7 +15,9 @@ const expectedOf = (future: Future, writer: string): string | undefined => {
   if (part === undefined || future.state === 'pending') return undefined;
   const said = (kind: string, by = writer): string => `${kind} ${part.plan} ${part.run} ${by}`;
   if (part.kind === 'run') return said('started');
-  if (part.kind === 'result') return said('finished');
+  // A cancelled run has finished before the leader records where it stood.
+  if (part.kind === 'result')
+    return cancellationIn(future)?.cancelledAtMs === undefined ? said('finished') : undefined;
   if (part.kind === 'answer') return said('answered');
   if (part.kind === 'approval') return said(future.state === 'resolved' ? 'approved' : 'refused');
   const { news } = jsonOf(future) as { news?: { kind: string; by?: string } };

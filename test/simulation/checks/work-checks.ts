@@ -12,6 +12,7 @@ import {
   readOrder,
   readOrderResult,
   readPlanResult,
+  awaitsRecord,
   readPlanRun,
   parsePlanOrOrderKey,
   type PlanRun,
@@ -132,7 +133,8 @@ export class WorkChecks implements WorkObserver {
       if (part?.kind === 'order_result') this.#resultStored(part.order, change.future);
       if (part?.kind === 'approval' && change.future.state === 'rejected')
         this.#keywords.refused(part.run, change.key.split('/').at(-1) ?? '');
-      if (part?.kind === 'result') this.#endStored(part.run, change.future);
+      // A cancelled run is judged by the leader's record.
+      if (part?.kind === 'result' && !awaitsRecord(change.future)) this.#endStored(part.run, change.future);
     }
     for (const run of this.#openWindows) {
       if (timeMs < (run.untilMs ?? Infinity)) continue;

@@ -5,12 +5,12 @@
 import {
   confirmationWrite,
   approvalKey,
-  cancellationPreconditions,
-  cancelledResult,
+  awaitsRecord,
   nodeRecordKey,
   ordersOfRunPattern,
   planResultKey,
   planRunKey,
+  provisionalResult,
   readNodeRecord,
   readPlanResult,
   readRunFacts,
@@ -21,7 +21,7 @@ import {
   type PlanResult,
   type PlanRun,
 } from '../../../src/orchestration/plans/index.ts';
-import { hasErrorCode, type Future, type SnapshotReadPart } from '../../../src/protocol/index.ts';
+import { type Future, type SnapshotReadPart } from '../../../src/protocol/index.ts';
 import type { ScriptedRun } from '../plan.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
@@ -32,6 +32,7 @@ import { safeCommand } from './work.ts';
 
 const meanAnswerMs = 150;
 const meanPauseMs = 500;
+const meanSlowLinkMs = 300;
 /** Until somebody cancels a run that does not finish by itself. */
 const meanPatienceMs = 4000;
 /** Most of these cancellations find a node inside a loop. */
@@ -199,31 +200,28 @@ export class PlannedRuns {
     const { client } = this.#operator;
     return this.#surely(async () => {
       if ((await client.get(planRunKey(planName, id))) === undefined) return undefined;
-      return client.await(planResultKey(planName, id), { timeoutMs: 5000 });
+      const key = planResultKey(planName, id);
+      const result = await client.await(key, { timeoutMs: 5000 });
+      // The leader must record where each cancelled run stood, whatever happens to it meanwhile.
+      if (!awaitsRecord(result)) return result;
+      return client.await(key, { timeoutMs: 5000, leastGeneration: result.generation + 1 });
     });
   }
 
   async #cancel(id: string): Promise<void> {
-    const { client } = this.#operator;
+    const { client, life, random } = this.#operator;
     const key = planRunKey(planName, id);
-    const resultKey = planResultKey(planName, id);
-    const tryToCancel = async (): Promise<'outdated' | undefined> => {
+    await this.#surely(async () => {
       const futures = new Map<string, Future>();
       for (const pattern of [key, `${key}/**`, ordersOfRunPattern(id)])
         for await (const future of client.listAll(pattern, { values: true })) futures.set(future.key, future);
       const facts = readRunFacts(futures);
-      if (facts === undefined) return undefined;
-      const preconditions = facts.result ? {} : cancellationPreconditions(facts, futures.get(resultKey), 0);
-      try {
-        await client.resolve(resultKey, writePlanResult(cancelledResult(facts, 'enough')), preconditions);
-      } catch (error) {
-        if (hasErrorCode(error, 'PRECONDITION_FAILED')) return 'outdated';
-        throw error;
-      }
+      if (facts === undefined) return;
+      // Over a slow link, the run advances before the cancellation arrives.
+      if (random.chance(0.5)) await pause(this.#world.time, life, random.exponential(meanSlowLinkMs));
+      await client.resolve(planResultKey(planName, id), writePlanResult(provisionalResult(facts, 'enough')));
       this.#world.operations.add('run of a plan cancelled');
-      return undefined;
-    };
-    while ((await this.#surely(tryToCancel)) === 'outdated');
+    });
   }
 
   /** Cancels without reading anything, so that the cancellation can be in the log while the leader is deciding. */

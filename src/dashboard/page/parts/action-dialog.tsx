@@ -7,7 +7,8 @@ import { initialText, withInput } from '../state/action-input.ts';
 import type { ActionResult } from '../state/live.ts';
 import { usePage } from './context.ts';
 import { Status } from './signs.tsx';
-import { Review } from './approval-review.tsx';
+import { PageLink } from './texts.tsx';
+import { Review, Warnings } from './approval-review.tsx';
 import { addressOf } from '../state/address.ts';
 
 interface ActionsProps {
@@ -57,19 +58,25 @@ export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element 
   const [progress, setProgress] = useState<Progress>({ kind: 'asking' });
   const [text, setText] = useState(initialText(action));
   const [forMs, setForMs] = useState(action.spans?.[0]?.ms ?? 0);
+  const [warnings, setWarnings] = useState(action.warnings ?? []);
   useEffect(() => dialog.current?.showModal(), []);
 
   const submit = (event: Event): void => {
     event.preventDefault();
     setProgress({ kind: 'doing' });
-    void live.act(withInput(action, { text, forMs }, live.nowMs())).then((result) => {
+    const seenWarnings = [...warnings, ...(action.review?.warnings ?? [])];
+    void live.act(withInput(action, { text, forMs }, live.nowMs()), seenWarnings).then((result) => {
       setProgress(result);
-      if (result.kind !== 'done' || result.opens === undefined || dialog.current === null) return;
+      if (result.kind !== 'done') return;
+      // The dialog stays open for a new warning.
+      if (result.warnings !== undefined) return setWarnings([...warnings, ...result.warnings]);
+      if (result.opens === undefined || dialog.current === null) return;
       dialog.current.close();
       location.hash = addressOf({ kind: 'plan-run', ...result.opens });
     });
   };
-  const isDone = progress.kind === 'done';
+  const isHeld = progress.kind === 'done' && progress.isHeld === true;
+  const isDone = progress.kind === 'done' && !isHeld;
   const command = commandOf(action, text);
   const equivalentCommand = command !== undefined && (
     <div>
@@ -127,8 +134,14 @@ export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element 
           {review === undefined && equivalentCommand}
         </div>
         <div role="status">
+          <Warnings warnings={warnings} />
           {progress.kind === 'doing' && <Status sign="busy">In progress</Status>}
-          {isDone && <Status sign="good">{progress.text}</Status>}
+          {progress.kind === 'done' && <Status sign={isHeld ? 'caution' : 'good'}>{progress.text}</Status>}
+          {progress.kind === 'done' && progress.opens !== undefined && (
+            <p>
+              <PageLink to={{ kind: 'plan-run', ...progress.opens }}>Show the run</PageLink>
+            </p>
+          )}
           {progress.kind === 'failed' && <Status sign="bad">{progress.reason}</Status>}
         </div>
         <div class="answers">

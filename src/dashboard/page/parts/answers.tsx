@@ -2,6 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { callApi, type ApiResult } from '../state/api.ts';
+import { Warnings } from './approval-review.tsx';
 import { useConnections } from './context.ts';
 import { StatusIcon } from './signs.tsx';
 import { Table, type Columns } from './table.tsx';
@@ -52,7 +53,13 @@ export function WhenFetched<Value>({ answer, children }: WhenFetchedProps<Value>
         Loading…
       </p>
     );
-  return answer.ok ? <>{children(answer.value)}</> : <Problems problems={answer.problems} />;
+  if (!answer.ok) return <Problems problems={answer.problems} />;
+  return (
+    <>
+      <Warnings warnings={answer.warnings ?? []} />
+      {children(answer.value)}
+    </>
+  );
 }
 
 export interface ResultPage<Item> {

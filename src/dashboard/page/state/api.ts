@@ -5,7 +5,7 @@ import { sessionStorageKey } from './authenticate.ts';
 export const apiRoot = '/api/v1';
 
 export type ApiResult<Value> =
-  | { readonly ok: true; readonly value: Value }
+  | { readonly ok: true; readonly value: Value; readonly warnings?: readonly string[] }
   /** `status` is 0 if there was no response. */
   | { readonly ok: false; readonly status: number; readonly problems: readonly string[] };
 
@@ -15,8 +15,12 @@ interface Post {
 }
 
 /** Sends a GET request, or a POST if `post` is given. Failures are returned, never thrown. */
-export const callApi = <Value>(path: string, post?: Post): Promise<ApiResult<Value>> =>
-  send(apiRoot + path, jsonOf<Value>, post);
+export const callApi = async <Value>(path: string, post?: Post): Promise<ApiResult<Value>> => {
+  const answer = await send(apiRoot + path, jsonOf<Value & { readonly warnings?: readonly string[] }>, post);
+  return answer.ok && answer.value.warnings !== undefined
+    ? { ...answer, warnings: answer.value.warnings }
+    : answer;
+};
 
 /** Saves a response as a file. A plain link would lack a local dashboard's token. */
 export const download = (path: string, name: string): Promise<ApiResult<void>> =>

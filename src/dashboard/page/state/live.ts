@@ -150,14 +150,14 @@ export class LiveClient {
     return isOfKind(shown.view, kind) ? { kind: 'view', view: shown.view } : { kind: 'asked' };
   }
 
-  act(request: ActionRequest): Promise<ActionResult> {
+  act(request: ActionRequest, seenWarnings: readonly string[] = []): Promise<ActionResult> {
     if (this.#send === undefined || this.#serverConnection.kind !== 'open')
       return Promise.resolve({
         kind: 'failed',
         reason: 'Nothing was done, because the dashboard is not connected.',
       });
     const id = ++this.#lastId;
-    this.#send({ kind: 'act', id, request });
+    this.#send({ kind: 'act', id, request, ...(seenWarnings.length > 0 && { seenWarnings }) });
     return new Promise((resolve) => this.#pendingActions.set(id, resolve));
   }
 

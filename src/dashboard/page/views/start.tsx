@@ -2,10 +2,11 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { WhenFetched, Problems, useApiResult } from '../parts/answers.tsx';
+import { Warnings } from '../parts/approval-review.tsx';
 import { Heading } from '../parts/notices.tsx';
 import { PlanTabs } from '../parts/plan-tabs.tsx';
 import { Section } from '../parts/section.tsx';
-import { plural, NameList } from '../parts/texts.tsx';
+import { plural, NameList, PageLink } from '../parts/texts.tsx';
 import { addressOf } from '../state/address.ts';
 import { callApi, type ApiResult } from '../state/api.ts';
 import { inputsOf, isRequired, parametersOf, valueText, type FormParameter } from '../state/plan-form.ts';
@@ -94,17 +95,22 @@ function RunAgain({
 
 const invalidValuesStatus = 422;
 
-/** Requests a preview, or starts a run. `action` is the pressed button's value: 'preview', 'noop' or 'start'. */
+/**
+ * Requests a preview, or starts a run. `action` is the pressed button's value: 'preview', 'noop' or 'start'. A warning that the user has
+ * not seen leads only to the preview.
+ */
 const postForm = async (
   plan: string,
   action: string,
   parameters: object,
   submissionId: string,
+  seenWarnings: readonly string[],
 ): Promise<ApiResult<Preview | { run: string }>> => {
   const path = `/plans/${encodeURIComponent(plan)}`;
   // A preview finds invalid values first, so that a typo is not recorded as a denied request.
   const preview = await callApi<Preview>(`${path}/preview`, { body: { parameters } });
   if (action === 'preview' || (!preview.ok && preview.status === invalidValuesStatus)) return preview;
+  if (preview.ok && preview.warnings?.some((text) => !seenWarnings.includes(text)) === true) return preview;
   return callApi<{ run: string }>(`${path}/runs`, {
     body: { parameters, noop: action === 'noop' },
     idempotencyKey: `${submissionId} ${action}`,
@@ -130,6 +136,9 @@ function StartForm({
   /** The fields that were changed since the last submission. Their errors are hidden. */
   const [editedFields, setEditedFields] = useState<ReadonlySet<string>>(new Set());
   const [preview, setPreview] = useState<Preview>();
+  const [warnings, setWarnings] = useState<readonly string[]>([]);
+  /** A run that has started with a new warning. The page stays, so that the user can read it. */
+  const [startedRun, setStartedRun] = useState<string>();
 
   // Focus the first required field initially, and the first invalid one after each submission.
   const form = useRef<HTMLFormElement>(null);
@@ -145,16 +154,20 @@ function StartForm({
     setSubmissionId(crypto.randomUUID());
     setEditedFields(new Set([...editedFields, name]));
     setPreview(undefined);
+    setStartedRun(undefined);
   };
   const send = async (action: string): Promise<void> => {
     const values = parametersOf(parameters, inputs);
     setIsBusy(true);
-    const answer = await postForm(plan, action, values, submissionId);
+    const answer = await postForm(plan, action, values, submissionId, warnings);
     setIsBusy(false);
     showErrors(answer.ok ? noErrors : errorsOf(parameters, answer.problems));
     if (!answer.ok) return;
-    if ('run' in answer.value) location.hash = addressOf({ kind: 'plan-run', plan, run: answer.value.run });
-    else setPreview(answer.value);
+    const { value, warnings: reported = [] } = answer;
+    setWarnings(reported);
+    if (!('run' in value)) setPreview(value);
+    else if (reported.some((text) => !warnings.includes(text))) setStartedRun(value.run);
+    else location.hash = addressOf({ kind: 'plan-run', plan, run: value.run });
   };
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
@@ -201,7 +214,16 @@ function StartForm({
         {!mayStart && <p>You do not have permission to start this plan.</p>}
         {errors.others.length > 0 && <Problems problems={errors.others} />}
       </form>
-      <div role="status">{preview !== undefined && <Steps preview={preview} />}</div>
+      <div role="status">
+        <Warnings warnings={warnings} />
+        {startedRun !== undefined && (
+          <p>
+            Run <PageLink to={{ kind: 'plan-run', plan, run: startedRun }}>{startedRun}</PageLink> has
+            started.
+          </p>
+        )}
+        {preview !== undefined && <Steps preview={preview} />}
+      </div>
     </>
   );
 }

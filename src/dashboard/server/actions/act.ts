@@ -1,10 +1,16 @@
 /** Performs the actions that the page requests, with the viewer's identity. */
 import type { Client } from '../../../client/index.ts';
-import { forgetNodes, planTexts, releaseTurn } from '../../../orchestration/operations/index.ts';
+import {
+  forgetNodes,
+  planTexts,
+  releaseTurn,
+  RequestWarnings,
+  UnseenWarningsError,
+} from '../../../orchestration/operations/index.ts';
 import type { OperationContext, StoreClient } from '../../../orchestration/operations/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { parsePrincipal } from '../../../protocol/scopes/index.ts';
-import type { ActionOutcome, ActionRequest } from '../../models/index.ts';
+import { visible, type ActionOutcome, type ActionRequest } from '../../models/index.ts';
 import { clusterNameKey, clusterNameLengthMax, noteKey } from '../history/records.ts';
 import type { PlansSnapshot } from '../views/plans-snapshot.ts';
 import {
@@ -30,33 +36,43 @@ export interface ActingViewer {
 const timeoutMs = 30_000;
 const noteLengthMax = 500;
 
-/** The dashboard starts no plan from a file, so its plan source is empty and it ignores the operations' warnings. */
-const contextOf = (actor: ActingViewer): OperationContext => ({
-  client: actor.client,
-  timeoutMs,
-  source: planTexts({}),
-  now: () => actor.nowMs(),
-  notify: () => undefined,
-});
-
-/** Rejects if the action failed. */
+/** Rejects if the action failed. With `seenWarnings`, any other warning keeps a run from starting. */
 export const performAction = async (
   actor: ActingViewer,
   plans: PlansSnapshot,
   request: ActionRequest,
+  seenWarnings?: readonly string[],
 ): Promise<ActionOutcome> => {
-  const outcome = await perform(actor, plans, request);
-  return typeof outcome === 'string' ? { text: outcome } : outcome;
+  // The page has received its texts with invisible characters escaped.
+  const warnings = new RequestWarnings(seenWarnings && ((text) => seenWarnings.includes(visible(text))));
+  // The dashboard starts no plan from a file, so its plan source is empty.
+  const context = warnings.contextFrom({
+    client: actor.client,
+    timeoutMs,
+    source: planTexts({}),
+    now: () => actor.nowMs(),
+  });
+  try {
+    const outcome = await perform(actor, context, plans, request);
+    return { ...(typeof outcome === 'string' ? { text: outcome } : outcome), ...warnings.fields };
+  } catch (error) {
+    if (!(error instanceof UnseenWarningsError)) throw error;
+    return {
+      text: 'Nothing was started. Read the warning, then confirm again.',
+      isHeld: true,
+      ...warnings.fields,
+    };
+  }
 };
 
 /** Returns the outcome, or just its message if there is no new run to open. */
 const perform = async (
   actor: ActingViewer,
+  context: OperationContext,
   plans: PlansSnapshot,
   request: ActionRequest,
 ): Promise<ActionOutcome | string> => {
   const { client } = actor;
-  const context = contextOf(actor);
   switch (request.name) {
     case 'drain': {
       const { agents, graceMs } = await client.drainServer(request.server, { timeoutMs });

@@ -15,6 +15,7 @@ import type {
   RefusalReason,
   RunAddress,
 } from '../../../orchestration/operations/index.ts';
+import { missedCleanupsText } from '../../../orchestration/plans/index.ts';
 import type { ActionOutcome, ActionRequest } from '../../models/index.ts';
 import { nameRangesText } from '../incidents/texts.ts';
 import type { PlansSnapshot } from '../views/plans-snapshot.ts';
@@ -67,9 +68,11 @@ export const cancelAction = async (
   plans: PlansSnapshot,
   run: string,
 ): Promise<string> => {
-  const { cancelled } = await cancelRun(context, addressOf(plans, run)).catch(rethrowWithDefaultMessage);
+  const { cancelled, missedCleanups } = await cancelRun(context, addressOf(plans, run)).catch(
+    rethrowWithDefaultMessage,
+  );
   if (!cancelled) throw new Error(`Run ${run} has already finished.`);
-  return `Run ${run} was cancelled.`;
+  return `Run ${run} was cancelled${missedCleanups === undefined ? '' : `; ${missedCleanupsText(missedCleanups)}`}.`;
 };
 
 export const resumeAction = async (

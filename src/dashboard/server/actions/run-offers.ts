@@ -5,7 +5,7 @@
  * An action has the `request` that the page sends back, a confirmation text (`question`) and the equivalent `command`. `work` lists what
  * would run, and `isFinal` means that the action cannot be undone.
  */
-import { canRepeat } from '../../../orchestration/operations/index.ts';
+import { canRepeat, newerRunsWarning, remainingStepLine } from '../../../orchestration/operations/index.ts';
 import {
   hasApprovalRule,
   orderKey,
@@ -158,16 +158,21 @@ export const cancelOffers = ({ rights, command }: Viewer, { facts, title }: RunS
 /** For a finished run. */
 export const resumeOffers = (
   { rights, command }: Viewer,
-  { facts, title, startedBy, isResumable }: RunState,
+  { facts, title, startedBy, remainingWork }: RunState,
+  plans: PlansSnapshot,
   { nodeRecords }: NodeFacts,
 ): readonly Action[] => {
-  if (!isResumable()) return [];
   const { plan, id, run } = facts;
   const { steps } = run.plan;
   const nodes = new Set(steps.flatMap(({ targets }) => targets));
   const mayResume =
     mayControlPublishedRun(rights, facts) || (canRepeat(steps, nodeRecords) && mayRun(rights, plan, nodes));
-  if (!mayResume) return [];
+  const remaining = mayResume ? remainingWork() : undefined;
+  if (remaining === undefined) return [];
+  const warning = newerRunsWarning(
+    facts,
+    plans.runs.map((other) => other.facts),
+  );
   const effect = `A new run of ${title} will do the work that did not succeed in this one`;
   return [
     {
@@ -175,9 +180,10 @@ export const resumeOffers = (
       label: 'Resume',
       question:
         run.publication === undefined
-          ? `${effect}, using your permissions. ${startedBy} defined its steps:`
-          : `${effect}. The published plan has these steps:`,
-      work: truncateWork(steps.map((step) => `${step.name}: ${stepText(step)}`)),
+          ? `${effect}, using your permissions. ${startedBy} defined its steps. Remaining work:`
+          : `${effect}. Remaining work:`,
+      work: truncateWork(remaining.map(remainingStepLine)),
+      ...(warning !== undefined && { warnings: [warning] }),
       command: command('plan', 'resume', id),
       isFinal: false,
     },

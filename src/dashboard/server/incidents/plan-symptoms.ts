@@ -54,7 +54,7 @@ export const runningPlansWithNodes = (plans: PlansSnapshot): readonly RunningPla
   }));
 
 export const planSymptoms = ({ facts, plans, offers }: Inputs): readonly Symptom[] => [
-  ...unresolvedFailedRuns(plans, facts.nowMs).map((run) => failedRunSymptom(run, { offers, facts })),
+  ...unresolvedFailedRuns(plans, facts.nowMs).map((run) => failedRunSymptom(run, { offers, facts, plans })),
   ...runsInProgress(plans).flatMap(symptomsOfRun),
 ];
 
@@ -91,10 +91,7 @@ const adviceAfterFailure = ({ facts: { run } }: RunState, onlyMissedWindow: bool
 const adHocPlans: ReadonlySet<string> = new Set(['run', 'rerun', 'restart', 'reboot', 'update']);
 
 /** The symptom of a run that has finished with a failure. */
-const failedRunSymptom = (
-  run: RunState,
-  { offers, facts: siteFacts }: Pick<Inputs, 'offers' | 'facts'>,
-): Symptom => {
+const failedRunSymptom = (run: RunState, { offers, plans, facts: siteFacts }: Inputs): Symptom => {
   const { plan, endedAtMs, result } = run.facts;
   const { failed, lost, skipped } = unfinishedNodesOf(run);
   /** The maintenance window closed before the run finished, but no node failed. */
@@ -119,7 +116,7 @@ const failedRunSymptom = (
       effect: shownCause(run.facts.run.plan, cause),
     },
     advice: adviceAfterFailure(run, onlyMissedWindow),
-    actions: () => offers.forPlanRun(run, siteFacts.nodes),
+    actions: () => offers.forPlanRun(run, plans, siteFacts.nodes),
   };
 };
 

@@ -4,9 +4,13 @@
  * A run can have a maintenance window, and its steps can wait for turns (cluster-wide semaphores). Both affect its status, although
  * its own records do not change.
  */
-import { isResumable } from '../../../orchestration/operations/index.ts';
+import { remainingWork, type RemainingStep } from '../../../orchestration/operations/index.ts';
 import { principalDisplayName, type TurnQueues } from '../../../orchestration/waits/index.ts';
 import {
+  awaitsRecord,
+  cancellationRecord,
+  resumableRun,
+  resumedRun,
   stepsByName,
   lastStepOf,
   planView,
@@ -44,8 +48,8 @@ export interface RunState {
   readonly view: () => PlanView;
   /** The last step that the node executed. Undefined until the run has finished. */
   readonly lastStepOf: (node: string) => Step | undefined;
-  /** Whether the run has finished with work left. Computed on demand. */
-  readonly isResumable: () => boolean;
+  /** What resuming the run would do. Undefined if it cannot be resumed. Computed on demand. */
+  readonly remainingWork: () => readonly RemainingStep[] | undefined;
 }
 
 export interface PlansSnapshot {
@@ -139,7 +143,14 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
   let view = mayNeedApproval ? planView(facts, nowMs) : undefined;
   const waitingStepNames = view?.steps.filter(({ asks }) => asks !== undefined).map(({ name }) => name) ?? [];
   const status = facts.result?.outcome ?? (waitingStepNames.length > 0 ? awaitingApproval : 'running');
-  let resumable: boolean | undefined;
+  const workLeft = (): readonly RemainingStep[] | undefined => {
+    const derived = awaitsRecord(resultFuture) ? cancellationRecord(facts, nowMs) : undefined;
+    const finished = resumableRun(facts.id, runFuture, resultFuture, derived);
+    return 'problem' in finished
+      ? undefined
+      : remainingWork(resumedRun(finished.value, facts.id, finished.result));
+  };
+  let remaining: { readonly steps: readonly RemainingStep[] | undefined } | undefined;
   return {
     facts,
     startedBy: principalDisplayName(runFuture.producer),
@@ -152,7 +163,7 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
     answers: answersByStep(records.approvals, facts),
     view: () => (view ??= planView(facts, nowMs)),
     lastStepOf: (node) => lastStepOf({ facts, run: runFuture, result: resultFuture, orders }, node),
-    isResumable: () => (resumable ??= isResumable(facts.id, runFuture, resultFuture)),
+    remainingWork: () => (remaining ??= { steps: workLeft() }).steps,
   };
 };
 

@@ -155,7 +155,7 @@ export const planRunView = (
       targets: rowsInRange(expandedStep.targets, window, (target) => targetRow(target, expandedStep, times)),
     }),
     events: eventRows(archivedRunOf(state, archived)),
-    actions: offers.forPlanRun(state, nodes),
+    actions: offers.forPlanRun(state, plans, nodes),
   };
 };
 

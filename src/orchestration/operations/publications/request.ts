@@ -207,6 +207,7 @@ export const sendRequest = async (
   const value = writePlanRequest(countsActor ? { ...request, countsActor } : request);
   const principal = await ownPrincipal(context);
   const key = keyForRequest(plan, principal, idempotencyKey);
+  if (request.kind === 'start' || request.kind === 'resume') context.beforeStart?.();
   const { isRepeated, ...answer } = await exchange(context, { key, value }).catch((error: unknown) =>
     rethrowWithAdvice(error, plan, principal),
   );

@@ -6,19 +6,17 @@
  */
 import { formatDuration } from '../../../protocol/index.ts';
 import {
-  comparisonText,
   concurrencyOf,
   failureEffects,
   jsonText,
   approvalRuleOf,
   resultReferenceText,
-  stepsNamedBy,
   stepText,
   tallyText,
   triggerOf,
 } from '../../plans/index.ts';
 import type { PlanRun, RunFacts, Step } from '../../plans/index.ts';
-import { remainingSteps } from './remaining-steps.ts';
+import { conditionsOf, remainingSteps } from './remaining-steps.ts';
 
 interface PreviewedStep {
   readonly name: string;
@@ -70,15 +68,13 @@ const effectsOf = (run: PlanRun, now: () => number): ReadonlyMap<string, string>
 };
 
 const termsOfStep = (step: Step): readonly string[] => {
-  const { only: comparisons = [], values: inputs = [], turn, maxFailures, tries } = step;
+  const { values: inputs = [], turn, maxFailures, tries } = step;
   const terms: string[] = [];
   if (step.iteration !== undefined) terms.push(`for each node of ${step.iteration.loop}`);
   if (step.always === true) terms.push('also after a failure or a timeout');
   const earlierSteps = [...new Set([...step.require, ...step.after])];
   if (earlierSteps.length > 0) terms.push(`after ${earlierSteps.join(', ')}`);
-  for (const condition of step.when)
-    terms.push(`if ${stepsNamedBy(condition).join(', ')} is ${condition.is}`);
-  for (const comparison of comparisons) terms.push(`where ${comparisonText(comparison)}`);
+  terms.push(...conditionsOf(step));
   for (const input of inputs) terms.push(`with ${input.parameter} from ${resultReferenceText(input)}`);
   const concurrency = concurrencyOf(step);
   if (concurrency < step.targets.length) terms.push(`${concurrency} at a time`);

@@ -4,15 +4,16 @@ import type { Future, Preconditions } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import {
   cleanupsMissedByCancelling,
-  cancellationPreconditions,
-  cancelledResult,
+  factsAtCancellation,
   orderKey,
   orderResultKey,
   planResultKey,
+  provisionalResult,
   recordContentType,
   writeOrderResult,
   writePlanResult,
 } from '../../plans/index.ts';
+import type { RunFacts } from '../../plans/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
@@ -53,7 +54,7 @@ const resolveUnlessSettled = async (
   key: string,
   value: Uint8Array,
   timeoutMs: number,
-  conditions: WriteConditions,
+  conditions: WriteConditions = {},
 ): Promise<boolean> => {
   const operation = resolveTo(key, value, { contentType: recordContentType, ...conditions });
   try {
@@ -72,51 +73,45 @@ export interface CancelledRun extends RunAddress {
   readonly missedCleanups?: readonly string[];
 }
 
-/** Undefined if the run has advanced or finished since it was read. */
-const tryToCancel = async (
+/** False if the run has finished first. */
+const writeCancellation = async (
   context: OperationContext,
-  { plan, run }: RunAddress,
+  facts: RunFacts,
   reason: string | undefined,
-  triedForMs: number,
-): Promise<CancelledRun | undefined> => {
+): Promise<boolean> => {
   const { client, timeoutMs } = context;
-  const resultKey = planResultKey(plan, run);
-  const [pendingResult] = await listAll(client, resultKey, { timeoutMs });
-  const followed = new FollowedRun(client, { plan, run });
-  await followed.load(timeoutMs);
-  const { facts } = followed;
-  if (facts === undefined)
-    throw new OrchestrationError('not_found', `there is no run ${run} that this version can read`);
-  if (facts.result !== undefined) return { plan, run, cancelled: false };
-  const missedCleanups = cleanupsMissedByCancelling(facts);
-  const cancelled = { plan, run, cancelled: true, ...(missedCleanups.length > 0 && { missedCleanups }) };
-  const result = writePlanResult(cancelledResult(facts, causeOf(client, reason)));
-  const preconditions = cancellationPreconditions(facts, pendingResult, triedForMs);
-  const resultWrite = resolveUnlessSettled(client, resultKey, result, timeoutMs, { preconditions });
+  const { plan, id: run } = facts;
+  const result = writePlanResult(provisionalResult(facts, causeOf(client, reason)));
+  const resultWrite = resolveUnlessSettled(client, planResultKey(plan, run), result, timeoutMs);
+  if (facts.run.publication === undefined) return resultWrite;
 
   // A user who may only start a published plan may not write its result, which could claim that steps succeeded. If the write is denied,
   // the servers are asked to cancel the run instead.
-  const isWritten = await (facts.run.publication === undefined ? resultWrite : ifAllowed(resultWrite));
-  if (isWritten !== undefined) return isWritten ? cancelled : undefined;
-  const answer = await sendRequest(context, plan, {
-    kind: 'cancel',
-    run,
-    ...(reason !== undefined && { reason }),
-  });
-  return answer.cancelled === true ? cancelled : { plan, run, cancelled: false };
+  const isWritten = await ifAllowed(resultWrite);
+  if (isWritten !== undefined) return isWritten;
+  const request = { kind: 'cancel', run, ...(reason !== undefined && { reason }) } as const;
+  return (await sendRequest(context, plan, request)).cancelled === true;
 };
 
-/** `reason` becomes part of the run's cause. */
+/** `reason` becomes part of the run's cause. The leader then records where the run stood. */
 export const cancelRun = async (
   context: OperationContext,
-  address: RunAddress,
+  { plan, run }: RunAddress,
   reason?: string,
 ): Promise<CancelledRun> => {
-  const startMs = context.now();
-  for (;;) {
-    const outcome = await tryToCancel(context, address, reason, context.now() - startMs);
-    if (outcome !== undefined) return outcome;
-  }
+  const readFacts = async (): Promise<RunFacts | undefined> => {
+    const followed = new FollowedRun(context.client, { plan, run });
+    await followed.load(context.timeoutMs);
+    return followed.facts;
+  };
+  const facts = await readFacts();
+  if (facts === undefined)
+    throw new OrchestrationError('not_found', `there is no run ${run} that this version can read`);
+  const cancelled = facts.result === undefined && (await writeCancellation(context, facts, reason));
+  if (!cancelled || !facts.run.plan.steps.some(({ always }) => always)) return { plan, run, cancelled };
+  // The run has advanced while the cancellation was on its way.
+  const missedCleanups = cleanupsMissedByCancelling(factsAtCancellation((await readFacts()) ?? facts));
+  return { plan, run, cancelled, ...(missedCleanups.length > 0 && { missedCleanups }) };
 };
 
 /** Throws if the user has named a plan or a run instead of a node. Cancelling that run would be wrong if a deleted node was meant. */

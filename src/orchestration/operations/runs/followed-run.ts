@@ -111,7 +111,8 @@ export class FollowedRun {
   /** Cluster time, once the run has ended. */
   get endedAtMs(): number | undefined {
     const result = this.#futures.byKey.get(planResultKey(this.address.plan, this.address.run));
-    return result === undefined || result.state === 'pending' ? undefined : result.changedAtMs;
+    if (result === undefined || result.state === 'pending') return undefined;
+    return this.#futures.records.facts?.endedAtMs ?? result.changedAtMs;
   }
 
   /** The status of the run's steps. Undefined until the current state is loaded, and if the run was deleted. */

@@ -46,7 +46,7 @@ const listedRun = ({ plan, run, future, result }: KnownRun): ListedRun => {
     : { outcome: 'cancelled', cause: result.rejection?.message };
   return {
     ...started,
-    endedAt: new Date(result.changedAtMs).toISOString(),
+    endedAt: new Date((read.ok ? read.value.cancelledAtMs : undefined) ?? result.changedAtMs).toISOString(),
     outcome,
     ...(cause !== undefined && { cause }),
   };

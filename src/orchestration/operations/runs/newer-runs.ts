@@ -21,29 +21,39 @@ const targetsOf = ({ run }: Run): readonly string[] => {
 const affectedNodes = (run: Run): readonly string[] => {
   if (run.result === undefined) return targetsOf(run);
   const workedOn = new Set<string>();
-  for (const { done: succeededNodes, leftOut: otherNodes } of run.result.steps) {
-    for (const node of succeededNodes) workedOn.add(node);
+  for (const { done: succeededNodes, halfDone = [], leftOut: otherNodes } of run.result.steps) {
+    for (const node of [...succeededNodes, ...halfDone]) workedOn.add(node);
     for (const [node, { outcome }] of Object.entries(otherNodes))
       if (outcome === 'failed') workedOn.add(node);
   }
   return targetsOf(run).filter((node) => workedOn.has(node));
 };
 
-/** The id of the original run, if this run resumes one. */
-const originalIdOf = ({ run }: Run): string | undefined => run.resumes?.run;
+/** The runs that this one resumes, directly or through others, the latest first. */
+const resumedBy = (thisRun: Run, others: readonly Run[]): readonly Run[] => {
+  const byId = new Map(others.map((other) => [other.id, other]));
+  const chain = new Set([thisRun]);
+  // The loop also visits the runs that it adds.
+  for (const { run } of chain) {
+    const earlier = byId.get(run.resumes?.run ?? '');
+    if (earlier !== undefined) chain.add(earlier);
+  }
+  return [...chain].slice(1);
+};
 
-/** The runs that started after this one. A run that resumes another has the original's parameters, so the original's start applies. */
-const newerThan = <Other extends Pick<Run, 'id' | 'startedAtMs'>>(
-  thisRun: Run,
-  others: readonly Other[],
-): readonly Other[] => {
-  const original = others.find(({ id }) => id === originalIdOf(thisRun));
-  const { startedAtMs } = original ?? thisRun;
-  return others.filter((other) => other.id !== thisRun.id && other.startedAtMs > startedAtMs);
+/** The other runs that started after this one. A run that resumes another has the original's parameters, so the original's start applies. */
+const newerThan = (thisRun: Run, others: readonly Run[]): readonly Run[] => {
+  const earlier = resumedBy(thisRun, others);
+  const { startedAtMs } = earlier.at(-1) ?? thisRun;
+  return others.filter(
+    (other) => other.id !== thisRun.id && other.startedAtMs > startedAtMs && !earlier.includes(other),
+  );
 };
 
 /** `others` can be runs of any plan, newest first. */
 export const newerRunsWarning = (thisRun: Run, others: readonly Run[]): string | undefined => {
+  // Ad hoc runs share their plan's name, but not their work.
+  if (isAdHoc(thisRun.run.plan)) return undefined;
   const targets = new Set(targetsOf(thisRun));
   const newer = newerThan(thisRun, others).filter(
     (other) => other.plan === thisRun.plan && affectedNodes(other).some((node) => targets.has(node)),
@@ -60,25 +70,24 @@ export const readNewerRunsWarning = async (
   { client, timeoutMs }: OperationContext,
   thisRun: Run,
 ): Promise<string | undefined> => {
-  // Ad hoc runs share their plan's name, but not their work.
   if (isAdHoc(thisRun.run.plan)) return undefined;
-  const listed = (await listRuns(client, thisRun.plan, { timeoutMs })).map(({ run, future }) => ({
-    id: run,
-    runKey: future.key,
-    startedAtMs: future.changedAtMs,
-  }));
-  // The original run is read too, because `newerRunsWarning` needs its start time.
-  const runsToRead = [
-    ...newerThan(thisRun, listed),
-    ...listed.filter(({ id }) => id === originalIdOf(thisRun)),
-  ];
   const others: Run[] = [];
-  for (const { id, runKey } of runsToRead) {
+  // The newest first, back to the run with which this one's work began.
+  let oldest = thisRun;
+  const listed = await listRuns(client, thisRun.plan, { timeoutMs });
+  for (const {
+    run: id,
+    future: { key: runKey, changedAtMs },
+  } of listed) {
+    const resumed = oldest.run.resumes?.run;
+    if (changedAtMs <= oldest.startedAtMs && !listed.some(({ run }) => run === resumed)) break;
     const keys = [runKey, planResultKey(thisRun.plan, id)];
     const answers = await Promise.all(keys.map((key) => ifAllowed(client.get(key, { timeoutMs }))));
     const futures = answers.filter((future) => future !== undefined);
     const facts = readRunFacts(new Map(futures.map((future) => [future.key, future])));
-    if (facts !== undefined) others.push(facts);
+    if (facts === undefined) continue;
+    others.push(facts);
+    if (id === resumed) oldest = facts;
   }
   return newerRunsWarning(thisRun, others);
 };

@@ -1,24 +1,28 @@
 /** Resumes a run: a new run of the same plan, without the work that succeeded. */
+import { isDeepStrictEqual } from 'node:util';
+import { noBytes } from '../../../lib/values/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import {
+  isLoop,
   isSigned,
   needsCaller,
-  planResultKey,
   planRunKey,
+  readPlanResult,
   resumableRun,
   resumedRun,
   unfitNodesProblem,
 } from '../../plans/index.ts';
-import type { NodeRecords, Step } from '../../plans/index.ts';
+import type { FinishedRun, NodeRecords, Step } from '../../plans/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { knownNodes } from '../nodes/known-nodes.ts';
 import { requestedRun, sendRequest } from '../publications/request.ts';
+import { readFinalResult } from './cancellation-record.ts';
 import type { RunAddress } from './followed-run.ts';
 import { readNewerRunsWarning } from './newer-runs.ts';
-import { remainingSteps } from './remaining-steps.ts';
+import { remainingWork, type RemainingStep } from './remaining-steps.ts';
 import { launchRun } from './start.ts';
 import type { StartedRun } from './start.ts';
 
@@ -37,7 +41,7 @@ export interface ResumePreview {
   /** The caller started the earlier run. */
   readonly isOwn: boolean;
   /** The steps that are left, each with its remaining targets. */
-  readonly remainingSteps: readonly Step[];
+  readonly remainingSteps: readonly RemainingStep[];
 }
 
 export interface ResumeRequest {
@@ -48,13 +52,6 @@ export interface ResumeRequest {
   /** Called after all checks. If it throws, nothing starts. */
   readonly confirm?: (preview: ResumePreview) => Promise<void> | void;
 }
-
-/** Whether the run's result allows resuming it. A front end that offers to resume it should also check its steps with `canRepeat`. */
-export const isResumable = (
-  run: string,
-  runFuture: Future | undefined,
-  resultFuture: Future | undefined,
-): boolean => !('problem' in resumableRun(run, runFuture, resultFuture));
 
 /** Whether every step whose results these steps use, in a comparison (`only`) or a parameter (`values`), is itself among them. */
 const includesValueSources = (steps: readonly Step[]): boolean => {
@@ -69,17 +66,28 @@ export const canRepeat = (steps: readonly Step[], records: NodeRecords): boolean
   includesValueSources(steps) &&
   unfitNodesProblem(steps, records) === undefined;
 
+/** An older leader resumes a published plan from the stored result, which must therefore name the right nodes of each loop. */
+const refuseOutdated = (run: string, { value, result }: FinishedRun, stored: Future | undefined): void => {
+  const read = readPlanResult(stored?.value ?? noBytes);
+  if (!read.ok || !value.plan.steps.some(isLoop)) return;
+  if (!isDeepStrictEqual(resumedRun(value, run, read.value).resumes, resumedRun(value, run, result).resumes))
+    throw new OrchestrationError(
+      'unreadable',
+      `run ${run} advanced while it was being cancelled, and the leader has not recorded where it stood: upgrade all servers if some are older, then try again`,
+    );
+};
+
 export const resumeRun = async (
   context: OperationContext,
   { plan, run }: RunAddress,
   { windowMs, idempotencyKey, confirm }: ResumeRequest = {},
 ): Promise<StartedRun> => {
   const { client, timeoutMs } = context;
-  const [runFuture, resultFuture] = await Promise.all([
+  const [runFuture, { future: resultFuture, derived }] = await Promise.all([
     client.get(planRunKey(plan, run), { timeoutMs }),
-    client.get(planResultKey(plan, run), { timeoutMs }),
+    readFinalResult(context, { plan, run }),
   ]);
-  const finished = resumableRun(run, runFuture, resultFuture);
+  const finished = resumableRun(run, runFuture, resultFuture, derived);
   if ('problem' in finished) throw new OrchestrationError(finished.reason, finished.problem);
   const { value: earlierRun, result, producer } = finished;
   if (idempotencyKey !== undefined && earlierRun.publication === undefined)
@@ -88,11 +96,13 @@ export const resumeRun = async (
       `run ${run} is not a run of a published plan, so it cannot be resumed with an idempotency key: omit the key`,
     );
   refuseSigned(earlierRun.plan.steps);
+  if (derived !== undefined && earlierRun.publication !== undefined)
+    refuseOutdated(run, finished, resultFuture);
   const newRun = resumedRun(earlierRun, run, result, producer);
   const preview = {
     startedBy: principalDisplayName(producer),
     isOwn: producer === client.state.server?.principal,
-    remainingSteps: remainingSteps(newRun),
+    remainingSteps: remainingWork(newRun),
   };
   const warning = await readNewerRunsWarning(context, {
     plan,

@@ -120,6 +120,7 @@ export const launchRun = async (
   const callerKey = needsCallerKey ? await client.callerKey?.() : undefined;
   const atMs = await clusterTime(context);
   const id = runIdAt(atMs, randomBytes(6));
+  context.beforeStart?.();
   await client.batch([startRunWrite(run, { id, atMs, windowMs, callerKey })], { timeoutMs });
   return {
     plan: run.plan.name,

@@ -37,6 +37,8 @@ export const loadRun = async (
 
 export interface RunStatus extends RunAddress {
   readonly noop: boolean;
+  /** The run that this one continues. */
+  readonly resumes?: string;
   /** Cluster time, in milliseconds since 1970. */
   readonly startedAtMs: number;
   /** The next three are undefined while it is running. */
@@ -53,6 +55,7 @@ const statusOf = (followed: FollowedRun): RunStatus => {
     plan: address.plan,
     run: address.run,
     noop: facts.run.noop,
+    ...(facts.run.resumes && { resumes: facts.run.resumes.run }),
     startedAtMs: facts.startedAtMs,
     endedAtMs,
     outcome: view.result?.outcome,

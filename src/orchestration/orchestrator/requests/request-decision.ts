@@ -12,8 +12,8 @@ import { FuturestoreError, resolveTo, type Future, type Operation } from '../../
 import { publicationKey, requestKey, type ParsedRequestKey } from '../../../protocol/keys/index.ts';
 import { decodeAuthor, planOfRunId } from '../../../protocol/scopes/index.ts';
 import {
-  cancellationPreconditions,
-  cancelledResult,
+  awaitsRecord,
+  cancellationRecord,
   ciActorOf,
   groupKey,
   nodeClassesKey,
@@ -21,9 +21,11 @@ import {
   ordersOfRunPattern,
   planResultKey,
   planRunKey,
+  provisionalResult,
   readPublication,
   readRunFacts,
   recordContentType,
+  recordDueInMs,
   resultKeyOfRun,
   resumableRun,
   runIdAt,
@@ -34,12 +36,14 @@ import type { PlanRequest, PlanRun, RequestAnswer, RunRequest } from '../../plan
 import { refused, type Refused, type RunSource } from '../../schedules/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { isSettled } from '../runs/run-index.ts';
+import { sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import { actorOf, missingRight, rightsOf, type Actor, type Rights } from '../runtime/rights.ts';
 import { prepareStart } from '../starts/prepare-start.ts';
 
 const reasonLengthMax = 500;
+const recordPollMs = 50;
 
 interface Submission<Request = PlanRequest> {
   /** The parsed key of the request, `plans/PLAN/requests/REALM/NAME/ID`. */
@@ -115,14 +119,22 @@ export function* decideRequest(context: JobContext, submission: Submission): Cor
   }
 }
 
+const futuresOfRun = (
+  store: JobContext['store'],
+  plan: string,
+  id: string,
+): Coroutine<ReadonlyMap<string, Future>> => {
+  const key = planRunKey(plan, id);
+  return store.collect([key, `${key}/**`, ordersOfRunPattern(id)], { values: true });
+};
+
 function* decideCancel(
   { store }: JobContext,
-  { parsedKey: { plan }, request, requester, atMs }: Authenticated<Extract<PlanRequest, { kind: 'cancel' }>>,
+  { parsedKey: { plan }, request, requester }: Authenticated<Extract<PlanRequest, { kind: 'cancel' }>>,
 ): Coroutine<RequestDecision> {
   const { run: runId, reason } = request;
   const key = planRunKey(plan, runId);
-  const [pendingResult] = yield* store.firstPage(resultKeyOfRun(key));
-  const futures = yield* store.collect([key, `${key}/**`, ordersOfRunPattern(runId)], { values: true });
+  const futures = yield* futuresOfRun(store, plan, runId);
   // Has one element, or none if the plan was withdrawn.
   const publications = yield* store.firstPage(publicationKey(plan));
   const facts = readRunFacts(futures);
@@ -135,16 +147,9 @@ function* decideCancel(
   if (hasFinished) return { run: runId, cancelled: false, write: { operations: [], actors } };
   const reasonSuffix = reason === undefined ? '' : `: ${truncate(reason, reasonLengthMax)}`;
   const result = writePlanResult(
-    cancelledResult(facts, `cancelled by ${principalDisplayName(requester.name)}${reasonSuffix}`),
+    provisionalResult(facts, `cancelled by ${principalDisplayName(requester.name)}${reasonSuffix}`),
   );
-  const preconditions = cancellationPreconditions(
-    facts,
-    pendingResult,
-    (yield* store.clusterTimeMs()) - atMs,
-  );
-  const operations = [
-    resolveTo(resultKeyOfRun(key), result, { contentType: recordContentType, preconditions }),
-  ];
+  const operations = [resolveTo(resultKeyOfRun(key), result, { contentType: recordContentType })];
   return { run: runId, cancelled: true, write: { operations, actors } };
 }
 
@@ -227,8 +232,16 @@ function* readSource(
   const { run: id } = request;
   const runFuture = yield* store.get(planRunKey(plan, id));
   if (runFuture === undefined) return refused('not_found', `there is no run ${id}`);
-  const resultFuture = yield* store.get(planResultKey(plan, id));
-  const finished = resumableRun(id, runFuture, resultFuture);
+  const resultFuture = yield* resultAfterRecord(store, plan, id);
+  const unrecorded = awaitsRecord(resultFuture)
+    ? readRunFacts(yield* futuresOfRun(store, plan, id))
+    : undefined;
+  const finished = resumableRun(
+    id,
+    runFuture,
+    resultFuture,
+    unrecorded && cancellationRecord(unrecorded, atMs),
+  );
   if ('problem' in finished) return refused(finished.reason, finished.problem);
   // Compare the writers, which cannot be forged. A run's content could falsely claim that it comes from this publication.
   if (actorOf(runFuture) !== actorOf(publication))
@@ -237,6 +250,19 @@ function* readSource(
       `run ${id} is not a run of the plan that is published now: start a new run`,
     );
   return { kind: 'resume', ...published, id, finished };
+}
+
+/** Reads a run's result. After a cancellation, it waits for the runs job to record where the run stood. */
+function* resultAfterRecord(
+  store: JobContext['store'],
+  plan: string,
+  id: string,
+): Coroutine<Future | undefined> {
+  for (;;) {
+    const result = yield* store.get(planResultKey(plan, id));
+    if (!awaitsRecord(result) || recordDueInMs(result, yield* store.clusterTimeMs()) === 0) return result;
+    yield* sleep(recordPollMs);
+  }
 }
 
 /** Messages about a run may reveal nodes and groups only to a requester who can read them anyway. */

@@ -10,9 +10,12 @@ import { FuturestoreError, type Future } from '../../../protocol/index.ts';
 import { parsePlanKey } from '../../../protocol/keys/index.ts';
 import { principalOf } from '../../../protocol/scopes/index.ts';
 import {
+  awaitsRecord,
+  cancellationRecord,
   decide as engineDecide,
   failedResult,
   isRolling,
+  isUnmodifiedSinceFinish,
   RunRecords,
   workLeftOf,
   withoutUnusedOutput,
@@ -40,6 +43,7 @@ import {
   cancelOpenOrders,
   decisionWrites,
   failDuplicateRun,
+  recordWrite,
   resultWrite,
   type RunWrite,
 } from './run-writes.ts';
@@ -232,9 +236,20 @@ export class ActiveRun {
         ...this.#questionWrites(facts, decision),
         ...rerunWaitWrites(this.records, facts, decision),
         ...decisionWrites(runFuture, facts, decision),
+        ...this.#recordWrites(runFuture, facts, decision, input.nowMs),
       ],
       waitMs: Math.max(1, (decision.wakeAtMs ?? Infinity) - input.nowMs),
     };
+  }
+
+  /** Records where a cancelled run stood, once all its orders have ended. Until then the run stays loaded, and so keeps its orders. */
+  #recordWrites(runFuture: Future, facts: RunFacts, decision: Decision, nowMs: number): readonly RunWrite[] {
+    const { result } = this.records;
+    if (decision.ordersToEnd.length > 0 || !this.#writer.mayWriteRecord || !awaitsRecord(result)) return [];
+    // A record would make a run that was replaced after its cancellation look authentic.
+    if (result === undefined || !isUnmodifiedSinceFinish(runFuture, result)) return [];
+    const record = cancellationRecord(facts, nowMs);
+    return record === undefined ? [] : [recordWrite(result, record)];
   }
 
   #askEngine(facts: RunFacts, { nowMs, reachableSinceMs, offline }: DecisionInput): Decision {

@@ -3,13 +3,17 @@
  *
  * A run is deleted in two stages: first its orders with their results, and later its own records (plan, result and approvals).
  */
-import { autoRerunPlanName, boltPlanName, orchestratorName, parsePlanOrOrderKey } from '../../plans/index.ts';
+import {
+  autoRerunPlanName,
+  boltPlanName,
+  orchestratorName,
+  ordersKeptMs,
+  parsePlanOrOrderKey,
+} from '../../plans/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { isSettled, type IndexedRun } from './run-index.ts';
 import type { RunLimits } from '../run-limits.ts';
 
-/** How long a finished run's orders are kept. After that, only the run's result shows what each node did. */
-const ordersKeptMs = 3600 * 1000;
 /** How many runs of each plan are kept beyond the first hour. The plan's older runs are called surplus. */
 const runsKeptPerPlan = 50;
 /** The minimum time that a finished run is kept, even over the limits: a command may still be reading its last results. */
@@ -39,9 +43,14 @@ export const isResultPastRetention = (result: Future | undefined, nowMs: number)
  * Whether this is an order result that its node may not have seen: one written by the orchestrator, or after the run finished. It must stay
  * for the full hour, whatever the limits: without it, a node that reconnects could start or continue the cancelled order.
  */
-export const mayBeUnknownToNode = (run: IndexedRun, { key, producer, revision }: Future): boolean =>
+export const mayBeUnknownToNode = (
+  run: IndexedRun,
+  { key, producer, revision, changedAtMs }: Future,
+): boolean =>
   parsePlanOrOrderKey(key)?.kind === 'order_result' &&
-  (producer === orchestratorName || revision > resultOf(run).revision);
+  (producer === orchestratorName ||
+    revision > resultOf(run).revision ||
+    changedAtMs >= (run.cancelledAtMs ?? Infinity));
 
 export const newestFirst = (finished: readonly IndexedRun[]): readonly IndexedRun[] =>
   finished.toSorted((one, other) => resultOf(other).revision - resultOf(one).revision);

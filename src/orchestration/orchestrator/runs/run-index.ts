@@ -7,6 +7,8 @@
 import { withoutValue } from '../../../protocol/index.ts';
 import { ordersOfNodePattern, runRecordsPattern } from '../../../protocol/keys/index.ts';
 import {
+  awaitsRecord,
+  cancellationIn,
   expandedText,
   isResultOfLostNode,
   RunRecords,
@@ -46,6 +48,8 @@ export class IndexedRun {
   hasOnlyRetainedResults = false;
   /** When the policies last refused to delete a part of it. */
   deletionRefusedAtMs: number | undefined;
+  /** When the run was cancelled, if the leader's record has since replaced its result. */
+  cancelledAtMs: number | undefined;
   readonly #recordSizes = new Map<string, number>();
 
   constructor(id: string) {
@@ -74,12 +78,17 @@ export class IndexedRun {
   /** Tracks a record of the run. `future` is undefined if the key was deleted. */
   setRecord(parsedKey: ParsedPlanOrOrderKey, key: string, future: Future | undefined): void {
     this.records.set(parsedKey, future && withoutValue(future));
+    if (key === this.records.result?.key)
+      this.cancelledAtMs = future && cancellationIn(future)?.cancelledAtMs;
     if (future === undefined) this.#recordSizes.delete(key);
     else this.#recordSizes.set(key, recordSizeOf(future));
   }
 
-  /** Corrects the size of a record that was first listed without its value. */
+  /** Adds what the value says of a record that was first listed without it. */
   measureRecord(future: Future): void {
+    const { key, revision } = this.records.result ?? {};
+    if (future.key === key && future.revision === revision)
+      this.cancelledAtMs = cancellationIn(future)?.cancelledAtMs;
     const listedSize = this.#recordSizes.get(future.key);
     if (listedSize !== undefined)
       this.#recordSizes.set(future.key, Math.max(listedSize, recordSizeOf(future)));
@@ -125,11 +134,13 @@ export class RunIndex {
    * Scans the runs and orders that were stored before this server became leader, and adds their sizes to the index. Orders after
    * `upToRevision` are not added, because the subscription reports those.
    *
-   * Returns the ids of the runs that may still need cleaning up: those with unfinished orders, or with encrypted catalogs to delete.
+   * Returns the ids of the runs that may still need cleaning up: those with unfinished orders, a cancellation to record, or encrypted catalogs to delete.
    */
   *measureStoredRuns(store: StoreClient, upToRevision: number): Coroutine<ReadonlySet<string>> {
     const runIdByOpenOrder = new Map<string, string>();
     const runsWithCatalogs = new Set<string>();
+    /** By run id: whether the result is marked as provisional. Older commands do not mark it. */
+    const unrecordedRuns = new Map<string, boolean>();
     const visit = (future: Future): void => {
       const parsedKey = parsePlanOrOrderKey(future.key);
       if (parsedKey === undefined) return;
@@ -142,15 +153,19 @@ export class RunIndex {
       } else {
         this.get(runId)?.measureRecord(future);
         if (parsedKey.kind === 'run' && mayHaveCatalogs(future)) runsWithCatalogs.add(runId);
+        if (parsedKey.kind === 'result' && awaitsRecord(future))
+          unrecordedRuns.set(runId, cancellationIn(future)?.isProvisional === true);
       }
     };
     yield* store.scan([runRecordsPattern, allOrdersPattern], { values: true }, visit);
 
     const runsToCleanUp = new Set(runIdByOpenOrder.values());
+    const hasOrders = (runId: string): boolean => this.get(runId)?.oldestOrderAtMs !== undefined;
+    for (const [runId, isProvisional] of unrecordedRuns)
+      if (isProvisional || hasOrders(runId)) runsToCleanUp.add(runId);
     for (const runId of runsWithCatalogs) {
       // A run whose orders are already deleted is not worth loading for its catalogs, which expire anyway.
-      const hasOrders = this.get(runId)?.oldestOrderAtMs !== undefined;
-      if (hasOrders) runsToCleanUp.add(runId);
+      if (hasOrders(runId)) runsToCleanUp.add(runId);
     }
     return runsToCleanUp;
   }

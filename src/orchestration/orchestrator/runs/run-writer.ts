@@ -3,7 +3,7 @@
  * run, given the run's futures (`records`).
  *
  * Each write has a kind: `orders` issues orders, `order_results` cancels them or times them out, `turn` ends the use of a turn, `result`
- * finishes the run, `duplicate` fails another run with the same id, and `notice` announces an approval step. Writes have the permissions of
+ * finishes the run, `record` says where a cancelled run stood, `duplicate` fails another run with the same id, and `notice` announces an approval step. Writes have the permissions of
  * the user who started the run, so any of them can be refused.
  */
 import { limits } from '../../../protocol/index.ts';
@@ -46,6 +46,7 @@ export class RunWriter {
   /** The revision that the run's pending result must still have. */
   #expectedResultRevision = absentRevision;
   #mayWriteNotices = true;
+  #mayWriteRecord = true;
   #wasBlocked = false;
 
   constructor(context: RunWriterContext, records: RunRecords) {
@@ -61,6 +62,11 @@ export class RunWriter {
   /** Whether a refused write has kept the run from finishing. */
   get wasBlocked(): boolean {
     return this.#wasBlocked;
+  }
+
+  /** False after a refusal. A resume then derives the record itself. */
+  get mayWriteRecord(): boolean {
+    return this.#mayWriteRecord;
   }
 
   /**
@@ -91,6 +97,8 @@ export class RunWriter {
       } else if (write.kind === 'notice' && outcome.kind === 'refused') {
         // The run works without notices, so stop trying.
         this.#mayWriteNotices = false;
+      } else if (write.kind === 'record' && outcome.kind === 'refused') {
+        this.#mayWriteRecord = false;
       } else if (outcome.kind === 'refused') {
         return yield* this.#cleanUpAfterRefusal(write, outcome.failure.message);
       } else if (write.kind === 'duplicate' && outcome.kind === 'conflict') {

@@ -33,6 +33,8 @@ export interface RunWrite {
     | 'turn'
     /** Finishes the run. */
     | 'result'
+    /** Replaces the result of a cancelled run with the record of where it stood. */
+    | 'record'
     /** Fails another plan's run with the same id. */
     | 'duplicate'
     /** Announces that a step waits for approval, if it has no rule about who approves. The step works even if this write is refused. */
@@ -97,6 +99,18 @@ const orderWrites = (
 export const resultWrite = (run: Future, result: PlanResult): RunWrite => ({
   kind: 'result',
   operations: [resolve(resultKeyOfRun(run.key), writePlanResult(result))],
+});
+
+export const recordWrite = ({ key, revision, sensitive }: Future, record: PlanResult): RunWrite => ({
+  kind: 'record',
+  operations: [
+    resolveTo(key, writePlanResult(record), {
+      contentType: recordContentType,
+      preconditions: { ifRevision: revision },
+      supersede: true,
+      sensitive,
+    }),
+  ],
 });
 
 /** Run ids must be unique across plans, because an order's key contains the id but not the plan. */

@@ -1,6 +1,6 @@
 /** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
 import { shortened } from '../../../lib/values/index.ts';
-import { limits, type Future, type Preconditions } from '../../../protocol/index.ts';
+import { limits } from '../../../protocol/index.ts';
 import { isLoop, parseStepName } from '../loops.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, StepResult } from '../plan.ts';
@@ -15,25 +15,9 @@ import { causeSentence, leftHalfWayAt, tooManyFailuresToList, withMissedCleanups
 
 type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
 
-/** The result that cancels a run when it is written to the run's result key. `cause` names the user and the reason. */
+/** The result of a run that is cancelled now. `cause` names the user and the reason. */
 export const cancelledResult = (facts: RunFacts, cause: string): PlanResult =>
   interruptedResult(runStateOf(facts), 'cancelled', cause);
-
-/** How long a cancellation tries to record exactly where a loop stands. After that, stopping the run matters more. */
-const exactCancellationMs = 3000;
-
-/**
- * The preconditions for writing `cancelledResult`. A resumed run relies on it to say which nodes are inside a loop, so no order may have been
- * issued since the facts were read. Each write of orders changes `pendingResult`, which must have been read before the orders.
- */
-export const cancellationPreconditions = (
-  { run }: RunFacts,
-  pendingResult: Future | undefined,
-  triedForMs: number,
-): Preconditions => {
-  if (triedForMs >= exactCancellationMs || !run.plan.steps.some(isLoop)) return {};
-  return pendingResult === undefined ? { ifAbsent: true } : { ifRevision: pendingResult.revision };
-};
 
 /** The result of a run that cannot continue. */
 export const failedResult = (facts: RunFacts, cause: string): PlanResult =>

@@ -253,7 +253,7 @@ const readResult = (future: Future | undefined): RunEnd => {
   if (state === 'resolved') {
     const parsed = readPlanResult(value);
     return parsed.ok
-      ? { result: parsed.value, endedAtMs }
+      ? { result: parsed.value, endedAtMs: parsed.value.cancelledAtMs ?? endedAtMs }
       : end('cancelled', words.unreadable('result', parsed.problem));
   }
   const timedOut = rejection?.code === rejectionCodes.deadlineExceeded;

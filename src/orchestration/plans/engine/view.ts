@@ -2,6 +2,7 @@
 import { isLoop } from '../loops.ts';
 import { isOk } from '../orders/order.ts';
 import type { PlanResult, Step, StepResult } from '../plan.ts';
+import { cancellationRecord } from '../runs/cancellation.ts';
 import type { PlanView, StepView, TargetView } from '../runs/view.ts';
 import type { RunFacts } from './facts.ts';
 import { outcomeOfUnfinished, stepResult } from './result.ts';
@@ -17,7 +18,36 @@ const liveViews = new WeakMap<StepState, StepView>();
  * (cluster time), the run's maintenance window is assumed to be still open.
  */
 export const planView = (facts: RunFacts, nowMs = 0): PlanView => {
-  const { result, run } = facts;
+  const view = viewOfOwnWork(facts, nowMs);
+  const { resumes } = facts.run;
+  if (resumes === undefined) return view;
+  const doneByStep = new Map(Object.entries(resumes.done));
+  return { ...view, steps: view.steps.map((step) => withEarlierWork(step, doneByStep.get(step.name))) };
+};
+
+const doneEarlier = { reason: 'done in an earlier run', isDoneEarlier: true } as const;
+const viewsWithEarlierWork = new WeakMap<StepView, StepView>();
+
+/** Marks the targets that have succeeded in the runs that this one resumes, unless it has repeated their work. */
+const withEarlierWork = (step: StepView, done: readonly string[] = []): StepView => {
+  if (done.length === 0) return step;
+  const cached = viewsWithEarlierWork.get(step);
+  if (cached !== undefined) return cached;
+  const nodes = new Set(done);
+  const targets = step.targets.map((target) =>
+    nodes.has(target.node) && target.attempt === 0 && target.status === 'unchanged'
+      ? { ...target, ...doneEarlier }
+      : target,
+  );
+  const view = { ...step, targets };
+  viewsWithEarlierWork.set(step, view);
+  return view;
+};
+
+const viewOfOwnWork = (facts: RunFacts, nowMs: number): PlanView => {
+  const { run } = facts;
+  const record = facts.result?.isProvisional === true ? cancellationRecord(facts, nowMs) : undefined;
+  const result = record ?? facts.result;
   const { steps, problem = '' } = runStateAt(facts, nowMs);
   const states = new Map(steps.map((state) => [state.step.name, state]));
   if (result !== undefined) {

@@ -186,6 +186,8 @@ export const withMissedCleanups = (cause: string, steps: readonly string[]): str
   const note = `; ${missedCleanupsText(steps)}`;
   return shortened(cause, causeLengthMax - note.length) + note;
 };
+export const withoutMissedCleanups = (cause: string): string =>
+  cause.replace(/; the cleanups? [^;]* did not run to the end$/, '');
 export const planHasEnded = (outcome: PlanResult['outcome'], cause: string | undefined): string =>
   cause === undefined
     ? `the run finished: ${outcome}`

@@ -168,6 +168,8 @@ const planResult = object({
   cause: optional(text),
   // The window closed before all targets had started.
   isUnfinished: flag,
+  isProvisional: flag,
+  cancelledAtMs: optional(integerFromZero),
   steps: stepResults,
   // With a loop, `steps` omits the steps inside it, and this has all steps, compressed.
   allSteps: optional(text),

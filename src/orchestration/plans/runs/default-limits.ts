@@ -30,3 +30,6 @@ export const defaultTimeoutMs = ({
   if (endsRelay(work)) return 2 * minuteMs;
   return work.kind === 'update' ? 10 * minuteMs : hourMs;
 };
+
+/** How long a finished run's orders are kept. After that, only the run's result shows what each node did. */
+export const ordersKeptMs = 3600 * 1000;

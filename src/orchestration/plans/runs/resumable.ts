@@ -3,6 +3,7 @@ import type { Future } from '../../../protocol/index.ts';
 import { isLoop } from '../loops.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
+import { awaitsRecord } from './cancellation.ts';
 import { isUnmodifiedSinceFinish } from './repeat.ts';
 
 export interface FinishedRun {
@@ -16,11 +17,27 @@ interface NotResumable {
   readonly problem: string;
 }
 
-/** Returns the run if it has finished with work left, and otherwise the reason why it cannot be resumed. */
+/** Why the stored result does not show where the run stood. Further nodes would then start while others are still half-way. */
+const whyIncomplete = ({ plan }: PlanRun, result: PlanResult, resultFuture: Future): string | undefined => {
+  const recorded = new Set(result.steps.map(({ name }) => name));
+  const outerSteps = plan.steps.filter(({ iteration }) => iteration === undefined);
+  if (recorded.size > 0 && outerSteps.some(({ name }) => !recorded.has(name)))
+    return 'was ended by a version that is too old for its plan';
+  const mayBeOutdated = result.isProvisional === true && awaitsRecord(resultFuture);
+  return mayBeOutdated && plan.steps.some(isLoop)
+    ? 'was cancelled under an older leader, and its orders are no longer available'
+    : undefined;
+};
+
+/**
+ * Returns the run if it has finished with work left, and otherwise the reason why it cannot be resumed. `derived` stands in for the record
+ * of a cancellation that the leader has not written.
+ */
 export const resumableRun = (
   runId: string,
   runFuture: Future | undefined,
   resultFuture: Future | undefined,
+  derived?: PlanResult,
 ): FinishedRun | NotResumable => {
   const parsed = readPlanRun(runFuture?.value ?? new Uint8Array());
   if (!parsed.ok)
@@ -49,12 +66,11 @@ export const resumableRun = (
       reason: 'nothing_to_resume',
       problem: `the plan of run ${runId} could not start, so there is nothing to resume: start a new run`,
     };
-  // Without that record, further nodes would enter the loop while others are still half-way.
-  const recorded = new Set(result.value.steps.map(({ name }) => name));
-  if (recorded.size > 0 && value.plan.steps.some((step) => isLoop(step) && !recorded.has(step.name)))
+  const incomplete = derived === undefined ? whyIncomplete(value, result.value, resultFuture) : undefined;
+  if (incomplete !== undefined)
     return {
       reason: 'unreadable',
-      problem: `run ${runId} was ended by a version without for_each, so it has no record of which nodes were left half-way: check the nodes, then start a new run`,
+      problem: `run ${runId} ${incomplete}, so it has no record of which nodes were left half-way: check the nodes, then start a new run`,
     };
-  return { value, result: result.value, producer: runFuture.producer };
+  return { value, result: derived ?? result.value, producer: runFuture.producer };
 };

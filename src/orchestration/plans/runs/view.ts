@@ -15,6 +15,8 @@ export interface TargetView extends Pick<
   readonly reason?: string;
   /** The target is waiting for other nodes to release the step's turn. */
   readonly isHeldUp?: true;
+  /** The run that this one resumes, or an earlier one, has done the work. This run has not touched the target. */
+  readonly isDoneEarlier?: true;
   /** 1 for the first try. 0 if it has not begun. */
   readonly attempt: number;
   /** Cluster time of the last change, in milliseconds since 1970. */
