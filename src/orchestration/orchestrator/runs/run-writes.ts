@@ -39,6 +39,8 @@ export interface RunWrite {
     | 'turn'
     /** Finishes the run. */
     | 'result'
+    /** Replaces the result of a cancelled run with the record of where it stood. */
+    | 'record'
     /** Fails another plan's run with the same id. */
     | 'duplicate'
     /** Makes a rival decide again before it issues orders (`rival-runs.ts`). */
@@ -122,6 +124,18 @@ const orderWrites = (
 export const resultWrite = (run: Future, result: PlanResult): RunWrite => ({
   kind: 'result',
   operations: [resolve(resultKeyOfRun(run.key), writePlanResult(result))],
+});
+
+export const recordWrite = ({ key, revision, sensitive }: Future, record: PlanResult): RunWrite => ({
+  kind: 'record',
+  operations: [
+    resolveTo(key, writePlanResult(record), {
+      contentType: recordContentType,
+      preconditions: { ifRevision: revision },
+      supersede: true,
+      sensitive,
+    }),
+  ],
 });
 
 /** Run ids must be unique across plans, because an order's key contains the id but not the plan. */
