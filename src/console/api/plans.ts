@@ -69,6 +69,18 @@ const params = { plan: name };
 const parameters = v.optional(
   described(jsonObjectInput, 'Strings are converted to the types that the plan declares.'),
 );
+const publishedAt = v.optional(
+  described(
+    v.pipe(
+      text,
+      v.regex(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/, 'must be the publishedAt of the plan'),
+      v.check((given) => Date.parse(given) >= 0, 'must be the publishedAt of the plan'),
+    ),
+    "The plan's `publishedAt`. The request is refused if the plan has been published again since.",
+  ),
+);
+const shownPublication = (given: string | undefined): { readonly publishedAtMs?: number } =>
+  given === undefined ? {} : { publishedAtMs: Date.parse(given) };
 
 export const planEndpoints: readonly Endpoint[] = [
   jsonEndpoint(
@@ -105,7 +117,7 @@ export const planEndpoints: readonly Endpoint[] = [
       path: '/plans/:plan/preview',
       summary: 'Show the nodes and steps that a run would have, without starting one',
       params,
-      body: { parameters },
+      body: { parameters, publishedAt },
       returns: v.object({
         version: v.number(),
         nodes: texts,
@@ -116,7 +128,11 @@ export const planEndpoints: readonly Endpoint[] = [
       }),
     },
     ({ person, params: { plan }, body }) =>
-      previewPublished(person.context, { plan, parameters: parametersIn(body.parameters) }),
+      previewPublished(
+        person.context,
+        { plan, parameters: parametersIn(body.parameters) },
+        shownPublication(body.publishedAt),
+      ),
   ),
   jsonEndpoint(
     {
@@ -129,6 +145,7 @@ export const planEndpoints: readonly Endpoint[] = [
         parameters,
         noop: v.optional(described(v.boolean(), 'Only report what would change.')),
         windowMs,
+        publishedAt,
       },
       idempotencyKey: 'honoured',
       status: 201,
@@ -136,7 +153,10 @@ export const planEndpoints: readonly Endpoint[] = [
     },
     async ({ person, params: { plan }, body, idempotencyKey, response }) => {
       const request = { ...body, plan, parameters: parametersIn(body.parameters), idempotencyKey };
-      return withRunLocation(response, await startPublished(person.context, request));
+      return withRunLocation(
+        response,
+        await startPublished(person.context, request, shownPublication(body.publishedAt)),
+      );
     },
   ),
 ];

@@ -16,6 +16,7 @@ import {
   newerKeywords,
   readRequestAnswer,
   recordContentType,
+  replacedText,
   requestValidMs,
   writePlanRequest,
 } from '../../plans/index.ts';
@@ -24,13 +25,16 @@ import { ownPrincipal, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { checkPositive, InvalidPlanError, OrchestrationError } from '../errors.ts';
 import type { StartedRun } from '../runs/start.ts';
-import { checkPublishedName } from './known-publications.ts';
+import { checkPublishedName, findPublication } from './known-publications.ts';
 
 const digestOf = (content: Uint8Array | string): string => createHash('sha256').update(content).digest('hex');
 
 interface EncodedRequest {
   readonly key: string;
   readonly value: Uint8Array;
+  /** Equivalent requests, which an earlier call with the same key may have sent to another leader. */
+  readonly equivalents: readonly Uint8Array[];
+  readonly beforeWrite: () => Promise<void>;
 }
 
 type OpenRequest = Pick<Future, 'generation' | 'revision'>;
@@ -92,7 +96,7 @@ const awaitAnswer = async (
 
 /** Throws unless the request that first used this key, whose digest is `storedDigest`, has the same content as this one. */
 const checkSameRequest = (request: EncodedRequest, storedDigest: string): void => {
-  if (storedDigest !== digestOf(request.value))
+  if (![request.value, ...request.equivalents].map(digestOf).includes(storedDigest))
     throw new OrchestrationError(
       'key_reused',
       'the idempotency key was already used for a request with other parameters or options: use a new key',
@@ -126,6 +130,7 @@ const exchange = async (
       continue;
     }
     // 3. The key is free, or has an old refusal. Write the request.
+    await request.beforeWrite();
     const ownRequest: OpenRequest | undefined = await writeIfUnchanged(context, request, stored);
     wroteRequest = ownRequest !== undefined;
     if (ownRequest === undefined) {
@@ -191,6 +196,36 @@ const keyForRequest = (plan: string, principal: string, idempotencyKey: string |
   return requestKey({ plan, realm, name, id });
 };
 
+const checkNotReplaced = async (
+  context: OperationContext,
+  plan: string,
+  shownMs: number | undefined,
+): Promise<void> => {
+  if (shownMs !== undefined && shownMs !== (await findPublication(context, plan)).publication.publishedAtMs)
+    throw new OrchestrationError('plan_replaced', replacedText(plan));
+};
+
+/** Asks with a preview that cannot match: it compiles nothing and, unlike a start, is not recorded as a refused request. */
+const leaderChecksPublication = (context: OperationContext, plan: string): Promise<boolean> =>
+  sendRequest(context, plan, { kind: 'preview', parameters: {}, publishedAtMs: 0 }).then(
+    () => true,
+    (error: unknown) => {
+      if (!(error instanceof OrchestrationError) || error.reason === 'unanswered') throw error;
+      return !error.message.includes('unknown field "publishedAtMs"');
+    },
+  );
+
+/** The forms in which a request can be sent. The first is for the present leader. An older one gets no `publishedAtMs`. */
+const formsOf = async (
+  context: OperationContext,
+  plan: string,
+  request: PlanRequest,
+): Promise<readonly [PlanRequest, ...PlanRequest[]]> => {
+  if (request.kind !== 'start' || request.publishedAtMs === undefined) return [request];
+  const { publishedAtMs: _, ...unchecked } = request;
+  return (await leaderChecksPublication(context, plan)) ? [request, unchecked] : [unchecked, request];
+};
+
 /** Sends a request, and returns its answer. A refusal is thrown as an error. */
 export const sendRequest = async (
   context: OperationContext,
@@ -204,11 +239,22 @@ export const sendRequest = async (
     checkPositive('windowMs', request.windowMs);
   // With `countsActor`, approval rules treat the person who triggered a CI job (its actor) as a requester of the run too.
   const countsActor = context.countsActor === true && (request.kind === 'start' || request.kind === 'resume');
-  const value = writePlanRequest(countsActor ? { ...request, countsActor } : request);
+  const encode = (form: PlanRequest): Uint8Array =>
+    writePlanRequest(
+      countsActor && (form.kind === 'start' || form.kind === 'resume') ? { ...form, countsActor } : form,
+    );
+  const [sent, ...equivalents] = await formsOf(context, plan, request);
+  // What an older leader cannot check is checked here, just before and after the start.
+  const uncheckedMs = sent !== request && request.kind === 'start' ? request.publishedAtMs : undefined;
+  const encoded = {
+    value: encode(sent),
+    equivalents: equivalents.map(encode),
+    beforeWrite: () => checkNotReplaced(context, plan, uncheckedMs),
+  };
   const principal = await ownPrincipal(context);
   const key = keyForRequest(plan, principal, idempotencyKey);
   if (request.kind === 'start' || request.kind === 'resume') context.beforeStart?.();
-  const { isRepeated, ...answer } = await exchange(context, { key, value }).catch((error: unknown) =>
+  const { isRepeated, ...answer } = await exchange(context, { key, ...encoded }).catch((error: unknown) =>
     rethrowWithAdvice(error, plan, principal),
   );
   // Delete a preview's answer at once: forms request many, and they must not use up the limit on stored requests.
@@ -220,6 +266,13 @@ export const sendRequest = async (
   if (refusal !== undefined) throw refusalError(refusal, { countsActor });
   if (isRepeated)
     warn(context, `this idempotency key has already started run ${run}, so no other run is started`);
+  else
+    await checkNotReplaced(context, plan, uncheckedMs).catch(() =>
+      warn(
+        context,
+        `${plan} may have been published again just before run ${run} started, which the leader is too old to prevent: check the run, and upgrade all servers`,
+      ),
+    );
   return answer;
 };
 
@@ -243,15 +296,27 @@ export interface StartPublishedRequest {
   readonly idempotencyKey?: string | undefined;
 }
 
+interface ShownPublication {
+  /** Refuse with `plan_replaced` unless the plan is still the one that was published at this time. */
+  readonly publishedAtMs?: number | undefined;
+}
+
 export const startPublished = async (
   context: OperationContext,
   { plan, parameters: unsorted = {}, noop = false, windowMs, idempotencyKey }: StartPublishedRequest,
+  { publishedAtMs }: ShownPublication = {},
 ): Promise<StartedRun> => {
   // The same parameters in another order are the same request.
   const parameters = Object.fromEntries(
     Object.entries(unsorted).toSorted(([one], [other]) => (one < other ? -1 : 1)),
   );
-  const request = { kind: 'start', parameters, noop, ...(windowMs !== undefined && { windowMs }) } as const;
+  const request = {
+    kind: 'start',
+    parameters,
+    noop,
+    ...(windowMs !== undefined && { windowMs }),
+    ...(publishedAtMs !== undefined && { publishedAtMs }),
+  } as const;
   return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));
 };
 
@@ -259,8 +324,15 @@ export const startPublished = async (
 export const previewPublished = async (
   context: OperationContext,
   { plan, parameters = {} }: Pick<StartPublishedRequest, 'plan' | 'parameters'>,
+  { publishedAtMs }: ShownPublication = {},
 ): Promise<RunPreview> => {
-  const { preview } = await sendRequest(context, plan, { kind: 'preview', parameters });
+  let preview: RunPreview | undefined;
+  try {
+    ({ preview } = await sendRequest(context, plan, { kind: 'preview', parameters }));
+  } finally {
+    // A later check is exact for a preview, and works with every leader. It also explains why the parameters no longer fit.
+    await checkNotReplaced(context, plan, publishedAtMs);
+  }
   if (preview !== undefined) return preview;
   throw new OrchestrationError('unreadable', 'the answer has no preview: upgrade all servers');
 };

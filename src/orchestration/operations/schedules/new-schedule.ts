@@ -161,9 +161,10 @@ export const runSchedule = async (
     isOwn: principal === client.state.server?.principal,
   };
   if (schedule.published === true) {
-    if (confirm !== undefined)
-      await confirmPublished(context, schedule, (steps) => confirm({ ...author, steps }));
-    return startPublished(context, schedule);
+    if (confirm === undefined) return startPublished(context, schedule);
+    const shown = await ifAllowed(findPublication(context, schedule.plan));
+    await confirmPublished(context, schedule, (steps) => confirm({ ...author, steps }));
+    return startPublished(context, schedule, { publishedAtMs: shown?.publication.publishedAtMs });
   }
   const allNodes = await knownNodes(client, timeoutMs);
   const plan = await compileWithCurrentTasks(context, schedule, allNodes);
@@ -183,9 +184,6 @@ const confirmPublished = async (
   confirm: (steps: readonly StepSummary[]) => Promise<void> | void,
 ): Promise<void> => {
   const { plan } = schedule;
-  const readRevision = async (): Promise<number | undefined> =>
-    (await ifAllowed(findPublication(context, plan)))?.future.revision;
-  const previewedRevision = await readRevision();
   const { steps, isShortened, stepCount, nodeCount } = await previewPublished(context, schedule);
   if (isShortened)
     warn(
@@ -193,11 +191,6 @@ const confirmPublished = async (
       `the preview of ${plan} is shortened: the run has ${stepCount} steps on ${nodeCount} nodes`,
     );
   await confirm(steps.map(({ name, targets, work }) => ({ name, targets, work })));
-  if ((await readRevision()) !== previewedRevision)
-    throw new OrchestrationError(
-      'plan_replaced',
-      `${plan} was published again during the confirmation, so nothing was started: run the schedule again`,
-    );
 };
 
 /**

@@ -26,6 +26,7 @@ import {
   readRunFacts,
   recordContentType,
   recordDueInMs,
+  replacedText,
   resultKeyOfRun,
   resumableRun,
   runIdAt,
@@ -224,6 +225,9 @@ function* readSource(
     );
   const published = { publication: read.value, version: publication.generation };
   if (request.kind !== 'resume') {
+    // The run is written with `unchangedGuard`, so this still holds when it starts.
+    if (request.publishedAtMs !== undefined && request.publishedAtMs !== read.value.publishedAtMs)
+      return refused('plan_replaced', replacedText(plan));
     const seesInventory = mayReadInventory(requester);
     const noop = request.kind === 'start' && request.noop;
     return { kind: 'start', ...published, parameters: request.parameters, noop, seesInventory };

@@ -55,10 +55,19 @@ interface StartTerms extends Timing {
   readonly countsActor?: boolean;
 }
 
+interface NewRunTerms {
+  readonly parameters: Parameters;
+  /**
+   * Refuse unless the publication still has this `publishedAtMs`. A version would not identify it, because versions start again after a
+   * withdrawal. Older servers refuse a request with this field.
+   */
+  readonly publishedAtMs?: number;
+}
+
 export type RunRequest =
-  | (StartTerms & { readonly kind: 'start'; readonly parameters: Parameters; readonly noop: boolean })
+  | (StartTerms & NewRunTerms & { readonly kind: 'start'; readonly noop: boolean })
   /** Checked like `start`, but starts nothing: the answer describes what the run would do. */
-  | (Timing & { readonly kind: 'preview'; readonly parameters: Parameters })
+  | (Timing & NewRunTerms & { readonly kind: 'preview' })
   | (StartTerms & { readonly kind: 'resume'; readonly run: string });
 
 /** A request does not name its requester: that is the producer that the store records. */
@@ -99,6 +108,10 @@ export interface RequestAnswer {
 /** Whether the request is still unanswered. An answer overwrites it with one of these content types. */
 export const isOpenRequest = ({ state, contentType }: Future): boolean =>
   state === 'resolved' && contentType !== acceptedContentType && contentType !== refusedContentType;
+
+/** Why a request with `publishedAtMs` is refused. */
+export const replacedText = (plan: string): string =>
+  `${plan} was published again since it was shown, so nothing was started: review it, and try again`;
 
 /** The id of a request with an idempotency key starts with this. Its answer is kept longer. */
 export const idempotentRequestPrefix = 'key-';

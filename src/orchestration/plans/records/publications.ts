@@ -50,9 +50,11 @@ const timing = {
 /** `countsActor`: the person who triggered the requesting CI job counts as a requester in approval rules. */
 const startTerms = { ...timing, countsActor: optional(yesOrNo) };
 
+const newRunTerms = { parameters, publishedAtMs: optional(integerFromZero) };
+
 const request = byKind<PlanRequest>({
-  start: strictObject({ kind: oneOf(['start']), parameters, noop: yesOrNo, ...startTerms }),
-  preview: strictObject({ kind: oneOf(['preview']), parameters, ...timing }),
+  start: strictObject({ kind: oneOf(['start']), ...newRunTerms, noop: yesOrNo, ...startTerms }),
+  preview: strictObject({ kind: oneOf(['preview']), ...newRunTerms, ...timing }),
   resume: strictObject({ kind: oneOf(['resume']), run: segment, ...startTerms }),
   cancel: strictObject({ kind: oneOf(['cancel']), run: segment, reason: optional(text) }),
 });
