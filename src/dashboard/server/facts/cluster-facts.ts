@@ -13,7 +13,12 @@ import { pause } from '../../../lib/waiting/index.ts';
 import { withAnySignal } from '../../../lib/signals/index.ts';
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
-import { listAll, type StoreClient, type StoreReader } from '../../../orchestration/operations/index.ts';
+import {
+  ifAllowed,
+  listAll,
+  type StoreClient,
+  type StoreReader,
+} from '../../../orchestration/operations/index.ts';
 import { isLongOffline, TurnQueues } from '../../../orchestration/waits/index.ts';
 import {
   connectionsPattern,
@@ -23,8 +28,10 @@ import {
   parseNodeKey,
   ordersOfNodePattern,
   parsePlanOrOrderKey,
+  parseTurnKey,
   runRecordsPattern,
   puppetRunsPattern,
+  turnAtWorkKey,
   turnPatterns,
   waitingRecordsPattern,
   withNode,
@@ -121,6 +128,8 @@ export class ClusterFacts implements Facts {
   readonly #shownKeys: () => readonly string[] | undefined;
   #nodes: NodeFacts = { runs: this.#puppetRuns, nodeRecords: this.#nodeRecords, connections: new Map() };
   #plans: PlanFacts = { runs: this.#planRuns, turns: { queues: new TurnQueues(), changeCount: 0 } };
+  /** The pending futures that show that a program uses or awaits a turn. */
+  readonly #turnsAtWork = new Map<string, Future>();
   readonly #incidentRecords = new Map<string, IncidentRecord>();
   readonly #notes = new Map<string, ReadonlyMap<string, Note>>();
   #history: HistoryFacts = { records: this.#incidentRecords, notes: this.#notes, isLoaded: false };
@@ -369,6 +378,8 @@ export class ClusterFacts implements Facts {
   #putTurn(key: string, future: Future | undefined): void {
     const { queues, changeCount } = this.#plans.turns;
     queues.set(key, future);
+    const isAtWork = future?.state === 'pending' && parseTurnKey(key)?.kind === 'at_work';
+    setOrDelete(this.#turnsAtWork, key, isAtWork ? future : undefined);
     this.#plans = { ...this.#plans, turns: { queues, changeCount: changeCount + 1 } };
   }
 
@@ -452,6 +463,7 @@ export class ClusterFacts implements Facts {
       }),
       attempt('Cannot list the waits', () => this.#polledWaits.poll(shownKeys, problems)),
       attempt('Cannot list the connected nodes', () => this.#pollConnections()),
+      attempt('Cannot list the holders of turns', () => this.#pollTurnHolders()),
     ]);
     this.#pollErrors = problems;
   }
@@ -471,6 +483,19 @@ export class ClusterFacts implements Facts {
     if (isSame) return;
     const connections = new Map(futures.map((future) => [nodeOfKey(future.key) ?? '', future]));
     this.#nodes = { ...this.#nodes, connections };
+  }
+
+  /** Likewise for whether a turn's holder is offline. */
+  async #pollTurnHolders(): Promise<void> {
+    if (this.#turnsAtWork.size === 0) return;
+    const futures = await ifAllowed(listAll(this.#reader, turnAtWorkKey('*', '*'), { timeoutMs }));
+    for (const future of futures ?? []) {
+      const followed = this.#turnsAtWork.get(future.key);
+      // The listing can be older or newer than the subscription.
+      const isSameRevision = followed?.revision === future.revision;
+      if (isSameRevision && followed.producerGoneSinceMs !== future.producerGoneSinceMs)
+        this.#putTurn(future.key, future);
+    }
   }
 
   async #pollOfflineTimes(): Promise<void> {

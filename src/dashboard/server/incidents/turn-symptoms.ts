@@ -42,8 +42,8 @@ export const keptTurnSymptom = (holder: TurnParticipant, queue: readonly TurnPar
 };
 
 /**
- * Whether the node holds the turn although its program has exited. Subscriptions do not report lost connections, so `wait-symptoms.ts`
- * finds the holders that are merely offline.
+ * Whether the node holds the turn although its program has exited. A holder that is merely offline may return at once, so `wait-symptoms.ts`
+ * reports it, and only if it blocks others.
  */
 const isKept = (participant: TurnParticipant): boolean =>
   hasTurn(participant) && participant.atWork?.state !== 'pending' && holderProblem(participant) !== undefined;
