@@ -79,7 +79,7 @@ describe.skipIf(chromiumFile === undefined)('the console', () => {
     expect(await shows(dora, 'Futurestore', 'dora', 'Start', 'No recent runs')).not.toContain('unavailable');
     expect(await tabsOf(dora)).toEqual(['Home', 'Plans']);
     await follow(dora, 'Start deploy');
-    await dora.locator('input:focus').waitFor();
+    await dora.locator('textarea:focus').waitFor();
     await dora.keyboard.type('2.4.1');
     await press(dora, 'Start');
     const failed = await shows(dora, 'Run again');

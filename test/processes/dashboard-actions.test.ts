@@ -174,7 +174,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
   test('a refusal says the reason that was typed, also when its command is copied', async () => {
     await go(`#/plans/release/${await startPlan()}`);
     await ask('Refuse');
-    await page.getByRole('dialog').locator('input').fill("it's Friday");
+    await page.getByRole('dialog').getByRole('textbox').fill("it's Friday");
     const refuse = await page.getByRole('dialog').locator('code').innerText();
     await leave();
     expect(await paste(refuse)).toMatchObject({ code: 0 });

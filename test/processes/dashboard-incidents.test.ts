@@ -189,7 +189,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
       .first()
       .click();
     const dialog = page.getByRole('dialog');
-    if (text !== undefined) await dialog.locator('input').fill(text);
+    if (text !== undefined) await dialog.getByRole('textbox').fill(text);
     await dialog.locator('button[type=submit]').click();
     if (label === 'Resume') await dialog.waitFor({ state: 'detached' });
     else await dialog.getByRole('button', { name: 'Close' }).click();

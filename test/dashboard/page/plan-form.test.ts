@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { errorsOf, requirementOf } from '../../../src/dashboard/page/state/form-texts.ts';
+import { entryErrorsOf, errorsOf, requirementOf } from '../../../src/dashboard/page/state/form-texts.ts';
 import { inputsOf, parametersOf } from '../../../src/dashboard/page/state/plan-form.ts';
 import { parameterInput } from '../../../src/orchestration/plans/index.ts';
 
@@ -28,10 +28,36 @@ test('a problem that belongs to no field is still shown', () => {
   });
 });
 
+const list = field('x', 'Array[String]');
+const untyped = { ...field('x', 'Any'), default: ['root'] };
+
+test.each([
+  [list, '["alice","bob"]', ['alice', 'bob']],
+  [list, '[\n  "alice",\n  "bob"\n]\n', ['alice', 'bob']],
+  [list, '[::1]\n[::1]:80\ncn=a,dc=b', ['[::1]', '[::1]:80', 'cn=a,dc=b']],
+  [untyped, '["alice"]', ['alice']],
+  [field('x', 'String'), '["alice"]', '["alice"]'],
+])('a list arrives as it was meant: case %#', (parameter, text, sent) => {
+  const texts = new Map([['x', text]]);
+  expect(entryErrorsOf([parameter], texts).fields.size).toBe(0);
+  expect(parametersOf([parameter], texts)).toEqual({ x: sent });
+});
+
+test.each(["['a', 'b']", '[a, b]', '["a", "b"', '"a", "b"', '[1, 2]', 'a\n["b"]', '[\n"a",\n]'])(
+  '%j is refused as a list',
+  (text) => {
+    expect(entryErrorsOf([list], new Map([['x', text]])).fields.get('x')).toContain('one item per line');
+  },
+);
+
 test('running again sends the same values, and names those that the form would change', () => {
   const same = [
     ['Boolean', 'false', false],
     ['Array[String]', '["a","b"]', ['a', 'b']],
+    ['String', 'a\nb\n', 'a\nb\n'],
+    ['Array[String]', '[]', []],
+    ['Array[String]', '[" a"]', [' a']],
+    ['Array[String]', '["[]"]', ['[]']],
     ['Integer', '9007199254740993', '9007199254740993'],
   ] as const;
   for (const [type, text, sent] of same) {
@@ -40,11 +66,8 @@ test('running again sends the same values, and names those that the form would c
   }
   const changed = [
     ['Enum[blue]', 'green'],
-    ['String', 'a\nb'],
     ['String', ''],
     ['String', 'a\\u{202e}'],
-    ['Array[String]', '[]'],
-    ['Array[String]', '[" a"]'],
   ] as const;
   for (const [type, text] of changed)
     expect(inputsOf([field('x', type)], [{ name: 'x', text }])).toEqual({

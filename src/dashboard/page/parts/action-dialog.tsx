@@ -4,9 +4,11 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { shellWord } from '../../../lib/values/index.ts';
 import type { Action } from '../../models/index.ts';
 import { initialText, withInput } from '../state/action-input.ts';
+import { Drafts } from '../state/drafts.ts';
 import type { ActionResult } from '../state/live.ts';
 import { usePage } from './context.ts';
 import { Status } from './signs.tsx';
+import { TextBox } from './text-box.tsx';
 import { PageLink } from './texts.tsx';
 import { Review, Warnings } from './approval-review.tsx';
 import { addressOf } from '../state/address.ts';
@@ -51,16 +53,29 @@ interface ActionDialogProps {
   readonly close: () => void;
 }
 
+const drafts = new Drafts<string>();
+
 /** Stays open until it is closed or the user navigates, whatever changes on the page behind it. */
 export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element {
   const { live } = usePage();
   const dialog = useRef<HTMLDialogElement>(null);
   const [progress, setProgress] = useState<Progress>({ kind: 'asking' });
-  const [text, setText] = useState(initialText(action));
+  const formId = JSON.stringify({ ...action.request, text: undefined });
+  const [draftNotice] = useState(() => drafts.noticeOf(formId));
+  const [text, setText] = useState(drafts.get(formId) ?? initialText(action));
   const [forMs, setForMs] = useState(action.spans?.[0]?.ms ?? 0);
   const [warnings, setWarnings] = useState(action.warnings ?? []);
   useEffect(() => dialog.current?.showModal(), []);
 
+  const change = (typed: string): void => {
+    setText(typed);
+    drafts.keep(formId, typed, typed === '' ? [] : [action.text?.label ?? '']);
+  };
+  // Navigation removes the dialog without this event, so the draft then stays.
+  const onClose = (): void => {
+    drafts.discard(formId);
+    close();
+  };
   const submit = (event: Event): void => {
     event.preventDefault();
     setProgress({ kind: 'doing' });
@@ -68,6 +83,7 @@ export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element 
     void live.act(withInput(action, { text, forMs }, live.nowMs()), seenWarnings).then((result) => {
       setProgress(result);
       if (result.kind !== 'done') return;
+      if (result.isHeld !== true) drafts.discard(formId);
       // The dialog stays open for a new warning.
       if (result.warnings !== undefined) return setWarnings([...warnings, ...result.warnings]);
       if (result.opens === undefined || dialog.current === null) return;
@@ -88,7 +104,7 @@ export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element 
   const { review } = action;
 
   return (
-    <dialog ref={dialog} onClose={close} aria-labelledby="question-title" aria-describedby="question-text">
+    <dialog ref={dialog} onClose={onClose} aria-labelledby="question-title" aria-describedby="question-text">
       <form onSubmit={submit}>
         <h2 id="question-title">
           <bdi>{action.label}</bdi>?
@@ -109,13 +125,14 @@ export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element 
             </ul>
           )}
           {action.isFinal && review === undefined && <p class="note">This cannot be undone.</p>}
+          {draftNotice !== undefined && <p class="warning">{draftNotice}</p>}
           {action.text !== undefined && (
             <label>
               {action.text.label}
-              <input
+              <TextBox
                 required={action.text.isNeeded}
                 value={text}
-                onInput={(event) => setText(event.currentTarget.value)}
+                onInput={(event) => change(event.currentTarget.value)}
               />
             </label>
           )}

@@ -7,7 +7,12 @@ export const apiRoot = '/api/v1';
 export type ApiResult<Value> =
   | { readonly ok: true; readonly value: Value; readonly warnings?: readonly string[] }
   /** `status` is 0 if there was no response. */
-  | { readonly ok: false; readonly status: number; readonly problems: readonly string[] };
+  | {
+      readonly ok: false;
+      readonly status: number;
+      readonly reason?: string | undefined;
+      readonly problems: readonly string[];
+    };
 
 interface Post {
   readonly body: object;
@@ -55,11 +60,16 @@ async function send<Value>(
       post && ({ method: 'POST', body: JSON.stringify(post.body), referrerPolicy: 'same-origin' } as const);
     const response = await fetch(url, { headers, ...request });
     if (response.ok) return { ok: true, value: await read(response) };
-    const { detail, problems = [detail] } = await jsonOf<{
+    const {
+      detail,
+      reason,
+      problems = [detail],
+    } = await jsonOf<{
       readonly detail: string;
+      readonly reason?: string;
       readonly problems?: readonly string[];
     }>(response);
-    return { ok: false, status: response.status, problems };
+    return { ok: false, status: response.status, reason, problems };
   } catch {
     return {
       ok: false,

@@ -1,5 +1,5 @@
 /** Turns a parameter's type and the servers' errors into plain sentences, for a person who has not seen the plan's file. */
-import type { FormParameter } from './plan-form.ts';
+import { isMalformed, isRequired, type FormParameter } from './plan-form.ts';
 
 const rangeNames: Readonly<Record<string, string>> = {
   '0-9': 'digits',
@@ -78,7 +78,7 @@ export const requirementOf = (typeText: string): string | undefined => {
   return `Enter ${typeText.replace(/^an integer/, 'a whole number').replace(/^a string/, 'text')}.`;
 };
 
-export const missingText = ({ input }: FormParameter): string =>
+const missingText = ({ input }: FormParameter): string =>
   input.kind === 'choice' ? 'Choose a value.' : 'Enter a value.';
 
 export interface FormErrors {
@@ -86,6 +86,34 @@ export interface FormErrors {
   readonly fields: ReadonlyMap<string, string>;
   readonly others: readonly string[];
 }
+
+/** The errors that can be found without the servers. */
+export const entryErrorsOf = (
+  parameters: readonly FormParameter[],
+  fieldTexts: ReadonlyMap<string, string>,
+): FormErrors => {
+  const fields = new Map<string, string>();
+  for (const parameter of parameters) {
+    const { name, input } = parameter;
+    const fieldText = fieldTexts.get(name) ?? '';
+    if (fieldText === '' && isRequired(parameter)) fields.set(name, missingText(parameter));
+    else if (isMalformed(parameter, fieldText))
+      fields.set(
+        name,
+        input.kind === 'lines'
+          ? 'Enter one item per line, or a JSON list of strings such as ["a", "b"].'
+          : 'Enter valid JSON.',
+      );
+  }
+  return { fields, others: [] };
+};
+
+/** Points out line breaks, above all a final one, which is easy to copy by accident. */
+export const lineBreakText = (text: string): string => {
+  if (!text.includes('\n')) return '';
+  const lines = text.replace(/\n$/, '').split('\n').length;
+  return `This value has ${lines === 1 ? '1 line' : `${lines} lines`}${text.endsWith('\n') ? ', and ends with a line break' : ''}.`;
+};
 
 const fieldErrorText = (parameter: FormParameter, message: string): string => {
   if (message.startsWith('needs a value')) return missingText(parameter);

@@ -11,6 +11,7 @@ import type { Columns } from '../parts/table.tsx';
 export interface PublishedPlan {
   readonly plan: string;
   readonly version: number;
+  readonly publishedAt: string;
   readonly by: string;
   readonly commit?: string;
   readonly description?: string;

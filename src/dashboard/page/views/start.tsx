@@ -6,17 +6,33 @@ import { Warnings } from '../parts/approval-review.tsx';
 import { Heading } from '../parts/notices.tsx';
 import { PlanTabs } from '../parts/plan-tabs.tsx';
 import { Section } from '../parts/section.tsx';
+import { TextBox } from '../parts/text-box.tsx';
 import { plural, NameList, PageLink } from '../parts/texts.tsx';
 import { addressOf } from '../state/address.ts';
 import { callApi, type ApiResult } from '../state/api.ts';
-import { inputsOf, isRequired, parametersOf, valueText, type FormParameter } from '../state/plan-form.ts';
+import { Drafts } from '../state/drafts.ts';
+import {
+  carriedOver,
+  inputsOf,
+  isRequired,
+  parametersOf,
+  valueText,
+  type FormParameter,
+} from '../state/plan-form.ts';
 import type { PublishedPlan } from './published.tsx';
 import type { RunParameter, ViewOf } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { Status } from '../parts/signs.tsx';
-import { errorsOf, missingText, requirementOf, type FormErrors } from '../state/form-texts.ts';
+import {
+  entryErrorsOf,
+  errorsOf,
+  lineBreakText,
+  requirementOf,
+  type FormErrors,
+} from '../state/form-texts.ts';
 
 interface Preview {
+  readonly nodes: readonly string[];
   readonly nodeCount: number;
   readonly isShortened: boolean;
   readonly steps: readonly {
@@ -26,6 +42,8 @@ interface Preview {
     readonly targetCount: number;
   }[];
 }
+
+const pathOf = (plan: string): string => `/plans/${encodeURIComponent(plan)}`;
 
 /** `from`: the run whose parameters fill the form. */
 export const StartPage = ({
@@ -42,10 +60,10 @@ export const StartPage = ({
         Start <bdi>{plan}</bdi>
       </Heading>
     </header>
-    <WhenFetched answer={useApiResult<PublishedPlan>(`/plans/${encodeURIComponent(plan)}`)}>
+    <WhenFetched answer={useApiResult<PublishedPlan>(pathOf(plan))}>
       {(published) =>
         from === undefined ? (
-          <StartForm published={published} earlier={[]} />
+          <StartForm published={published} earlier={[]} from={undefined} />
         ) : (
           <RunAgain published={published} run={from} />
         )
@@ -88,6 +106,7 @@ function RunAgain({
         key={earlier?.publication?.version}
         published={published}
         earlier={earlier?.parameters ?? []}
+        from={run}
       />
     </>
   );
@@ -95,42 +114,80 @@ function RunAgain({
 
 const invalidValuesStatus = 422;
 
+interface Submission {
+  /** The pressed button's value: 'preview', 'noop' or 'start'. */
+  readonly action: string;
+  readonly parameters: object;
+  readonly id: string;
+  /** An earlier attempt has had no clear answer, and may have started a run. */
+  readonly isRetry: boolean;
+  readonly seenWarnings: readonly string[];
+  readonly seenPreview: Preview | undefined;
+}
+
+const hasOtherTargets = (seen: Preview | undefined, preview: Preview): boolean => {
+  const targetsOf = ({ nodes, nodeCount, steps }: Preview): string =>
+    JSON.stringify([
+      nodes,
+      nodeCount,
+      steps.map(({ name, targets, targetCount }) => [name, targets, targetCount]),
+    ]);
+  return seen !== undefined && targetsOf(seen) !== targetsOf(preview);
+};
+
 /**
- * Requests a preview, or starts a run. `action` is the pressed button's value: 'preview', 'noop' or 'start'. A warning that the user has
- * not seen leads only to the preview.
+ * Requests a preview, or starts a run, of the publication that the form shows. Warnings or targets that the user has not seen lead only to
+ * the preview.
  */
 const postForm = async (
-  plan: string,
-  action: string,
-  parameters: object,
-  submissionId: string,
-  seenWarnings: readonly string[],
+  { plan, publishedAt }: PublishedPlan,
+  { action, parameters, id, isRetry, seenWarnings, seenPreview }: Submission,
 ): Promise<ApiResult<Preview | { run: string }>> => {
-  const path = `/plans/${encodeURIComponent(plan)}`;
+  const body = { parameters, publishedAt };
   // A preview finds invalid values first, so that a typo is not recorded as a denied request.
-  const preview = await callApi<Preview>(`${path}/preview`, { body: { parameters } });
-  if (action === 'preview' || (!preview.ok && preview.status === invalidValuesStatus)) return preview;
-  if (preview.ok && preview.warnings?.some((text) => !seenWarnings.includes(text)) === true) return preview;
-  return callApi<{ run: string }>(`${path}/runs`, {
-    body: { parameters, noop: action === 'noop' },
-    idempotencyKey: `${submissionId} ${action}`,
+  const preview = await callApi<Preview>(`${pathOf(plan)}/preview`, { body });
+  const needsReview = preview.ok
+    ? preview.warnings?.some((text) => !seenWarnings.includes(text)) === true ||
+      hasOtherTargets(seenPreview, preview.value)
+    : preview.status === invalidValuesStatus || (preview.reason === 'plan_replaced' && !isRetry);
+  if (action === 'preview' || needsReview) return preview;
+  return callApi<{ run: string }>(`${pathOf(plan)}/runs`, {
+    body: { ...body, noop: action === 'noop' },
+    idempotencyKey: `${id} ${action}`,
   });
 };
 
 const noErrors: FormErrors = { fields: new Map(), others: [] };
+const errorOf = (text: string): FormErrors => ({ ...noErrors, others: [text] });
+
+const drafts = new Drafts<{
+  readonly parameters: readonly FormParameter[];
+  readonly inputs: ReadonlyMap<string, string>;
+}>();
 
 function StartForm({
-  published,
+  published: firstShown,
   earlier,
+  from,
 }: {
   readonly published: PublishedPlan;
   readonly earlier: readonly RunParameter[];
+  readonly from: string | undefined;
 }): JSX.Element {
+  // The page fetches the plan again after a lost connection, but the form must not change without a word.
+  const [published, setPublished] = useState(firstShown);
   const { plan, version, by, commit, description, parameters, fixed, mayStart } = published;
-  const { inputs: initialInputs, dropped } = inputsOf(parameters, earlier);
-  const [inputs, setInputs] = useState(initialInputs);
+  const formId = addressOf({ kind: 'start', plan, ...(from !== undefined && { from }) });
+  const [notice, setNotice] = useState(() => drafts.noticeOf(formId));
+  const [{ inputs, dropped }, setContent] = useState(() => {
+    const draft = drafts.get(formId);
+    return draft === undefined
+      ? inputsOf(parameters, earlier)
+      : carriedOver(draft.parameters, draft.inputs, parameters);
+  });
   // The idempotency key lasts until a value changes, so that a retry after a lost response starts no second run.
   const [submissionId, setSubmissionId] = useState(() => crypto.randomUUID());
+  const [unansweredId, setUnansweredId] = useState<string>();
   const [isBusy, setIsBusy] = useState(false);
   const [errors, setErrors] = useState(noErrors);
   /** The fields that were changed since the last submission. Their errors are hidden. */
@@ -143,38 +200,81 @@ function StartForm({
   // Focus the first required field initially, and the first invalid one after each submission.
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.querySelector<HTMLElement>('[required]')?.focus(), []);
-  useEffect(() => form.current?.querySelector<HTMLElement>('[aria-invalid=true]')?.focus(), [errors]);
+  useEffect(() => form.current?.querySelector<HTMLElement>('[aria-invalid=true]')?.focus(), [errors, isBusy]);
 
   const showErrors = (found: FormErrors): void => {
     setErrors(found);
     setEditedFields(new Set());
   };
   const change = (name: string, text: string): void => {
-    setInputs(new Map([...inputs, [name, text]]));
+    const changed = new Map([...inputs, [name, text]]);
+    setContent({ inputs: changed, dropped });
+    drafts.keep(
+      formId,
+      { parameters, inputs: changed },
+      [...changed.keys()].filter((one) => changed.get(one) !== ''),
+    );
     setSubmissionId(crypto.randomUUID());
     setEditedFields(new Set([...editedFields, name]));
     setPreview(undefined);
     setStartedRun(undefined);
   };
+  const showNewVersion = async (): Promise<void> => {
+    const answer = await callApi<PublishedPlan>(pathOf(plan));
+    if (!answer.ok) return showErrors({ ...noErrors, others: answer.problems });
+    setPublished(answer.value);
+    setContent(carriedOver(parameters, inputs, answer.value.parameters));
+    setPreview(undefined);
+    showErrors(
+      errorOf(
+        `Nothing was started, because ${plan} has been published again. The form now shows version ${answer.value.version}: check it, and preview it again.`,
+      ),
+    );
+  };
+  const showStarted = (run: string, hasNewWarning: boolean): void => {
+    drafts.discard(formId);
+    setNotice(undefined);
+    // Back then leads to a form with this run's values.
+    if (form.current !== null) history.replaceState(null, '', addressOf({ kind: 'start', plan, from: run }));
+    if (hasNewWarning) setStartedRun(run);
+    else location.hash = addressOf({ kind: 'plan-run', plan, run });
+  };
   const send = async (action: string): Promise<void> => {
-    const values = parametersOf(parameters, inputs);
-    setIsBusy(true);
-    const answer = await postForm(plan, action, values, submissionId, warnings);
-    setIsBusy(false);
-    showErrors(answer.ok ? noErrors : errorsOf(parameters, answer.problems));
-    if (!answer.ok) return;
-    const { value, warnings: reported = [] } = answer;
+    const answer = await postForm(published, {
+      action,
+      parameters: parametersOf(parameters, inputs),
+      id: submissionId,
+      isRetry: unansweredId === submissionId,
+      seenWarnings: warnings,
+      seenPreview: preview,
+    });
+    if (!answer.ok) {
+      if (answer.reason === 'plan_replaced') return showNewVersion();
+      if (answer.status === 0 || answer.status >= 500) setUnansweredId(submissionId);
+      return showErrors(errorsOf(parameters, answer.problems));
+    }
+    const { value } = answer;
+    // A retry is meant to find the first run, and the user has chosen no key.
+    const reported = (answer.warnings ?? []).filter((text) => !text.startsWith('this idempotency key'));
     setWarnings(reported);
-    if (!('run' in value)) setPreview(value);
-    else if (reported.some((text) => !warnings.includes(text))) setStartedRun(value.run);
-    else location.hash = addressOf({ kind: 'plan-run', plan, run: value.run });
+    showErrors(noErrors);
+    if ('run' in value)
+      return showStarted(
+        value.run,
+        reported.some((text) => !warnings.includes(text)),
+      );
+    setPreview(value);
+    if (action !== 'preview' && hasOtherTargets(preview, value))
+      showErrors(
+        errorOf('The targets have changed since the preview. Check the new preview, and start again.'),
+      );
   };
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
-    const missing = parameters.filter((one) => isRequired(one) && (inputs.get(one.name) ?? '') === '');
-    if (missing.length > 0)
-      showErrors({ fields: new Map(missing.map((one) => [one.name, missingText(one)])), others: [] });
-    else void send(event.submitter?.getAttribute('value') ?? 'preview');
+    const found = entryErrorsOf(parameters, inputs);
+    if (found.fields.size > 0) return showErrors(found);
+    setIsBusy(true);
+    void send(event.submitter?.getAttribute('value') ?? 'preview').finally(() => setIsBusy(false));
   };
   return (
     <>
@@ -185,6 +285,7 @@ function StartForm({
           {commit !== undefined && ` from commit ${commit}`}
           {Object.entries(fixed).map(([name, value]) => `; ${name} is ${valueText(value)}`)}
         </p>
+        {notice !== undefined && <p class="warning">{notice}</p>}
         {dropped.length > 0 && (
           <p class="warning">
             Not copied, because this form cannot hold the earlier value: {dropped.join(', ')}.
@@ -236,7 +337,7 @@ interface FieldProps {
 }
 
 const formatHints = {
-  lines: ' Enter one per line.',
+  lines: ' Enter one per line, or a JSON list.',
   json: ' Enter it as JSON.',
   choice: '',
   number: '',
@@ -251,7 +352,8 @@ function Field({ parameter, text, error, change }: FieldProps): JSX.Element {
   // An instruction such as 'Enter a whole number.' If the type is too complex for one, the exact type is shown below the field.
   const requirement = requirementOf(typeText);
   const isFormatObvious = kind === 'choice' || typeText === 'a string' || typeText === 'anything';
-  const formatHint = isFormatObvious ? undefined : `${requirement ?? ''}${formatHints[kind]}`;
+  const formatHint = isFormatObvious ? '' : `${requirement ?? ''}${formatHints[kind]}`;
+  const lineBreakHint = kind === 'text' ? lineBreakText(text) : '';
   const common = {
     id: `field-${name}`,
     'aria-describedby': `hint-${name} rule-${name}`,
@@ -282,13 +384,12 @@ function Field({ parameter, text, error, change }: FieldProps): JSX.Element {
         </select>
       )}
       {(kind === 'lines' || kind === 'json') && <textarea {...textProps} rows={3} />}
+      {kind === 'text' && <TextBox {...textProps} autocapitalize="none" autocomplete="off" />}
       {/* With type="number", a mistyped number would be reported as empty, and the default used. */}
-      {(kind === 'text' || kind === 'number') && (
-        <input {...textProps} type="text" autocapitalize="none" autocomplete="off" />
-      )}
+      {kind === 'number' && <input {...textProps} type="text" autocapitalize="none" autocomplete="off" />}
       <p id={`rule-${name}`} class="note">
         {error === undefined ? (
-          formatHint
+          `${formatHint} ${lineBreakHint}`.trim() || undefined
         ) : (
           <span role="alert">
             <Status sign="bad">{error}</Status>

@@ -132,8 +132,8 @@ const perform = async (
       return 'Your note was removed.';
     case 'name-cluster': {
       const name = request.text.trim();
-      if (name === '' || name.length > clusterNameLengthMax)
-        throw new Error(`The name must have 1 to ${clusterNameLengthMax} characters.`);
+      if (name === '' || name.length > clusterNameLengthMax || name.includes('\n'))
+        throw new Error(`The name must have 1 to ${clusterNameLengthMax} characters, on one line.`);
       await client.resolve(clusterNameKey, name, { supersede: true, timeoutMs });
       return `The cluster is now named ${name}.`;
     }
