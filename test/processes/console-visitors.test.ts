@@ -173,6 +173,7 @@ describe.skipIf(chromiumFile === undefined)('the console', () => {
     expect(await vera.getByRole('columnheader').allInnerTexts()).toEqual([
       'Key',
       'State',
+      'Value',
       'Producer',
       'Consumers',
       'Age',
