@@ -36,7 +36,7 @@ export const slowFiles: readonly string[] = [
   'relay/{offline-node,order-start,orders,processes,programs,puppet-tasks,queue,reboot,requests}',
   'relay/{expired-writes,outage,runner-processes,signed-plans,silent-servers,streams,turns}',
   'simulation/{elsewhere,faults,outsiders,races,rest,runs,turn-takers}',
-  'simulation/{fleet/fleet,mutations/quick-tests,mutations/trial-process,readers/run}',
+  'simulation/{checks/keyword-checks,fleet/fleet,mutations/quick-tests,mutations/trial-process,readers/run}',
   'store/disk/{contract,crashes,damage,encrypted-file,level-engine,level-faults,level-rows,power-failures}',
   'store/disk/{snapshot-file,torn-tails}',
   'store/feed/model',

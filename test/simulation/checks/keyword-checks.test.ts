@@ -17,7 +17,7 @@ import { Random } from '../random.ts';
 import { Counts } from '../statistics.ts';
 import { KeywordChecks } from './keyword-checks.ts';
 
-const seeds = 120;
+const seeds = 360;
 const kinds = ['agent', 'restart', 'reboot', 'command'] as const;
 const nodeRecord = { version: '1', takes: kinds, knows: kinds, variables: {}, start: '1' };
 const nodes = ['a', 'b', 'c', 'd'].map((name) => ({ name, nodeRecord }));
@@ -167,4 +167,4 @@ test('random plans keep the promises of lockstep, for_each and always, across fa
     'cleanup in a run that ends timed_out',
   ])
     expect(counts.get(what), what).toBeGreaterThan(10);
-}, 120_000);
+}, seeds * 1000);

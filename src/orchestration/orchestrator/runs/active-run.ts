@@ -189,7 +189,7 @@ export class ActiveRun {
   }
 
   decide(input: DecisionInput): RunDecision {
-    this.#context.rivals.forget(this);
+    this.#context.rivals.reset(this);
     // The run's own future holds the compiled plan.
     const { run: runFuture, duplicateRuns } = this.records;
     if (runFuture === undefined) return { writes: [], isLast: true };

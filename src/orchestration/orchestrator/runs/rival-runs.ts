@@ -82,7 +82,7 @@ export class RivalRuns {
   }
 
   /** Call it before each decision of the run, which replaces the last one. */
-  forget(run: Contender): void {
+  reset(run: Contender): void {
     this.#waits.delete(run);
     this.#entering.delete(run);
   }

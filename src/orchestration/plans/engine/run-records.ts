@@ -177,7 +177,7 @@ export class RunRecords {
     const { run, plan = '' } = this.#owningPlan ?? {};
     const parsed = this.#readRun();
     if (run === undefined || parsed?.ok !== true) return undefined;
-    return { plan, id: run.key.slice(run.key.lastIndexOf('/') + 1), run: parsed.value };
+    return { plan, id: parsePlanKey(run.key)?.run ?? '', run: parsed.value };
   }
 
   #rivalFacts(run: PlanRun): Pick<RunFacts, 'waitsForRun'> {
