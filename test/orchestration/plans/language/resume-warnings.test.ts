@@ -373,6 +373,15 @@ const undo = (when: string, targets = '$node'): string => step('undo', targets, 
 
 describe.each(shapes)('in %s, there is no warning for', (_, shape) => {
   test.each<[string, Steps]>([
+    [
+      'a notification of any failure',
+      [onNode('build'), onNode('deploy'), onNode('slack', 'when: deploy.failed')],
+    ],
+    [
+      'an upgrade where it is needed, and then a reboot',
+      [onNode('version'), onNode('upgrade', old), 'name: boot, reboot: true, targets: $node'],
+    ],
+    ['a cleanup that only reports', [onNode('fetch'), onNode('deploy'), onNode('collect_logs', always)]],
     ['an update where the version is old', [onNode('version'), onNode('install', old), onNode('smoke')]],
     [
       'a checked update, asked again',

@@ -2,7 +2,7 @@
 import { draftIn } from '../outline.ts';
 import { courseOf, isCleanup, isLoopEntry, isWork, repeatOf, shareNodes } from './entries.ts';
 import type { Entry } from './entries.ts';
-import { reverses } from './purposes.ts';
+import { isReport, reverses } from './purposes.ts';
 
 const stepsInside = (entry: Entry): readonly Entry[] => (isLoopEntry(entry) ? [] : entry.inside);
 
@@ -73,7 +73,7 @@ const warningOf = (cleanup: Entry, above: readonly Entry[]): string | undefined 
 export const warnOfCleanups = (entries: readonly Entry[]): void => {
   for (const [index, entry] of entries.entries()) {
     warnOfCleanups(stepsInside(entry));
-    if (!isCleanup(entry)) continue;
+    if (!isCleanup(entry) || isReport(entry)) continue;
     const above = entries.slice(0, index).filter((other) => !isCleanup(other));
     const warning = warningOf(entry, above);
     if (warning !== undefined) entry.item.part.field('always')?.reportWarning(warning);

@@ -72,10 +72,30 @@ export const isActivation = (entry: Entry): boolean =>
   actionOf(entry) === 'reboot' ||
   isNamed(/^((re)?start|reload|reboot|enable|undrain|uncordon)$/)(entry);
 
-/** It reports a failure or puts a node back, which does no harm to a node that is in service. */
-export const isHarmless = isNamed(
-  /^(notify|alert|page|report|log|collect|diagnos.*|tell|mail|start|(re)?enable|un(drain|cordon|mute))s?$/,
+/** It only tells people what has happened. */
+export const isReport = isNamed(
+  /^(notify|alert|page|report|log|collect|diagnos.*|tell|mail|status|summary)s?$/,
 );
+
+const putsBack = isNamed(/^(start|(re)?enable|un(drain|cordon|mute))s?$/);
+
+const undoWord =
+  /^(undo|back|rollback|revert|restore|rescue|recover|downgrade|previous|old|reset|repair|(re|un)?install|redeploy|restart|reboot|stop)(ed|s)?$/;
+
+/** Whether a step for a failure reads as one that changes a node, and so could harm one that is in service. */
+export const isUndoing = (entry: Entry): boolean =>
+  !isReport(entry) &&
+  !putsBack(entry) &&
+  (actionOf(entry) === 'apply' ||
+    isDisruptive(entry) ||
+    [...wordsOf(entry)].some((word) => undoWord.test(word)));
+
+/** It takes work away from a node. */
+export const isPreparation = (entry: Entry): boolean =>
+  isDrain(entry) ||
+  [...wordsOf(entry)].some((word) =>
+    /^(evacuate|empty|move|demote|stepdown|(switch|fail|hand)over)$/.test(word),
+  );
 
 /** Whether it, or a step inside it, visibly interrupts a service. */
 export const isDisruptive = (entry: Entry): boolean =>

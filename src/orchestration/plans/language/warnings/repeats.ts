@@ -2,7 +2,7 @@
 import { draftIn } from '../outline.ts';
 import { courseOf, isCleanup, isLoopEntry, isWork, repeatOf, shareNodes, withInner } from './entries.ts';
 import type { Entry } from './entries.ts';
-import { isDisruptive, reverses } from './purposes.ts';
+import { isDisruptive, isPreparation, reverses } from './purposes.ts';
 
 /** How the entry's `when` uses the probe, as a string that is empty if it does not. */
 const testsOf = ({ item }: Entry, probe: Entry): string => {
@@ -17,8 +17,10 @@ const isProbe = (entry: Entry): boolean =>
 /**
  * "If it has guests, evacuate; then upgrade" has the same form as "if it is old, upgrade; then enable", which is safe. So two of three signs
  * must show a preparation: the author expects the answer to change, the conditional steps are not the disruptive ones, and a later step is.
+ * "If it is old, upgrade; then reboot" has the last two, so without the first, the words must show it too.
  */
 const isPreparedFor = (probe: Entry, conditional: readonly Entry[], work: Entry): boolean =>
+  (repeatOf(probe) === true || conditional.some(isPreparation)) &&
   [repeatOf(probe) === true, !conditional.some(isDisruptive), isDisruptive(work)].filter(Boolean).length >= 2;
 
 /** `following` come after `entries`, in the plans around them. In a loop, all steps concern the loop's node, wherever they run. */

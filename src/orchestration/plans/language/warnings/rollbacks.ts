@@ -3,7 +3,7 @@ import { isProgram } from '../../orders/work.ts';
 import { draftIn } from '../outline.ts';
 import { awaitedByItem } from './conditions.ts';
 import { isCleanup, isLoopEntry, isWork, repeatOf, shareNodes, withInner, type Entry } from './entries.ts';
-import { isActivation, isDisruptive, isDrain, isHarmless, isTest } from './purposes.ts';
+import { isActivation, isDisruptive, isDrain, isTest, isUndoing } from './purposes.ts';
 
 const catchesErrors = ({ item }: Entry): boolean => item.part.field('catch_errors')?.flag() === true;
 
@@ -99,7 +99,7 @@ const warnOfNeedlessRollback = (undo: Entry, above: readonly Entry[], awaits: Aw
   const earlierParts = above.filter((entry) => entry.isRollback && awaits(undo, entry.name));
   const parts = [...earlierParts, undo].flatMap(withInner);
   // A person who is asked first can see what has failed.
-  if (undo.isNoop || isHarmless(undo) || parts.some(isApproval)) return;
+  if (undo.isNoop || !isUndoing(undo) || parts.some(isApproval)) return;
   for (const tested of failuresTestedBy(undo, above)) {
     const [cause, change] = failureBeforeChange(undo, tested, above, awaits) ?? [];
     if (cause === undefined || change === undefined) continue;
