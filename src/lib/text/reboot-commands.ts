@@ -75,7 +75,7 @@ const simpleCommands = (line: string): readonly SimpleCommand[] => {
     if (text === '(' && current?.words.length === 0) current.words.push('{');
     else if (!operator.test(text)) {
       if (!text.startsWith('#')) current?.words.push(unquoted(text));
-    } else if (current?.words.length !== 0 || text === '&&' || text === '||')
+    } else if (current?.words.length !== 0 || ['&&', '||', '&'].includes(text))
       commands.push({ after: text, words: [] });
   }
   return commands;
@@ -102,6 +102,12 @@ const canBeSkipped = (commands: readonly SimpleCommand[], index: number): boolea
   const hasBranch = upToHere.some(({ after, words }) => after === '()' || branching.test(words[0] ?? ''));
   const hidesFailure = commands
     .slice(index + 1)
-    .some(({ after, words }) => after !== '&&' && words.some((word) => word !== '}'));
-  return hasBranch || operators.has('||') || (operators.has('&&') && hidesFailure);
+    .some(({ after, words }) => after === '&' || (after !== '&&' && words.some((word) => word !== '}')));
+  // `sleep` is no condition. One can also be in the script of an inner shell.
+  const isCondition = ({ after }: SimpleCommand, at: number): boolean =>
+    after === '&&' && upToHere[at - 1]?.words.at(-2) !== 'sleep';
+  const hasCondition =
+    (operators.has('&&') && upToHere.some(isCondition)) ||
+    upToHere.at(-1)?.words.some((word) => /(?<!sleep \S+ )&&/.test(word)) === true;
+  return hasBranch || operators.has('||') || (hasCondition && hidesFailure);
 };

@@ -66,7 +66,7 @@ module PuppetX
               commands.last.words << '{'
             elsif !OPERATOR.match?(text)
               commands.last.words << unquoted(text) unless text.start_with?('#')
-            elsif commands.last.words.any? || %w[&& ||].include?(text)
+            elsif commands.last.words.any? || %w[&& || &].include?(text)
               commands << Simple.new(text, [])
             end
           end
@@ -77,8 +77,16 @@ module PuppetX
           operators = up_to_here.map(&:after).reverse.take_while { |after| ![';', "\n"].include?(after) }
           operators += up_to_here.select { |command| command.words.first == '{' }.map(&:after)
           branch = up_to_here.any? { |command| command.after == '()' || BRANCHING.match?(command.words.first) }
-          hides_failure = commands.drop(index + 1).any? { |command| command.after != '&&' && (command.words - ['}']).any? }
-          branch || operators.include?('||') || (operators.include?('&&') && hides_failure)
+          branch || operators.include?('||') || (condition?(up_to_here, operators) && hides_failure?(commands.drop(index + 1)))
+        end
+
+        def condition?(commands, operators)
+          own = operators.include?('&&') && commands.each_cons(2).any? { |one, other| other.after == '&&' && one.words[-2] != 'sleep' }
+          own || commands.last.words.any? { |word| word.gsub(/sleep \S+ &&/, '').include?('&&') }
+        end
+
+        def hides_failure?(commands)
+          commands.any? { |command| command.after == '&' || (command.after != '&&' && (command.words - ['}']).any?) }
         end
 
         def unquoted(word)
