@@ -215,24 +215,28 @@ function normalised(value: unknown, check: Check, owner: string): unknown {
  * Returns a function that recognises the arguments of a callback, as in `keys.map(deleteOperation)`: after the element come its index or key,
  * and the collection. Any other number in place of options is a mistake, such as a revision that was meant as a condition.
  */
-function callbackRecogniser(): (values: readonly unknown[]) => boolean {
+function callbackRecogniser(isMethod: boolean): (values: readonly unknown[]) => boolean {
   let nextIndex = 0;
   return (values) => {
     const [element, index, collection] = values;
     if (Array.isArray(collection)) return typeof index === 'number' && collection[index] === element;
     if (collection instanceof Set) return index === element && collection.has(element);
     if (collection instanceof Map) return collection.has(index) && collection.get(index) === element;
-    // `Array.from` and iterators pass no collection, but they count from 0.
-    if (values.length !== 2 || (index !== 0 && index !== nextIndex)) return false;
+    // `Array.from` and iterators pass no collection, but they count from 0. That is too weak a sign for a method, which may write.
+    if (isMethod || values.length !== 2 || (index !== 0 && index !== nextIndex)) return false;
     nextIndex = index + 1;
     return true;
   };
 }
 
 /** Returns a function that finds the first problem of a call's arguments. It normalises them in place. */
-function problemFinder(owner: string, signature: Signature): (values: unknown[]) => string | undefined {
+function problemFinder(
+  owner: string,
+  signature: Signature,
+  isMethod = false,
+): (values: unknown[]) => string | undefined {
   const parameters = Object.entries(signature);
-  const isCallback = callbackRecogniser();
+  const isCallback = callbackRecogniser(isMethod);
   const secondCheck = parameters[1]?.[1];
   // The number in `touch(key, 0)` is no index.
   const needsSecond = secondCheck === anything || secondCheck?.(undefined, owner) !== undefined;
@@ -269,8 +273,9 @@ export function checked<Target extends AnyFunction>(
   report = (problem: string): unknown => {
     throw invalidArgument(problem);
   },
+  isMethod = false,
 ): Target {
-  const problemOf = problemFinder(owner, signature);
+  const problemOf = problemFinder(owner, signature, isMethod);
   function checkAndCall(this: unknown, ...values: never[]): unknown {
     const problem = problemOf(values);
     return problem === undefined ? target.apply(this, values) : report(problem);
@@ -294,7 +299,7 @@ export function checkMethods<Type extends object>(
     const checkedMethod =
       typeof throws === 'object'
         ? checked(name, throws, method, throwing)
-        : checked(name, entry as Signature, method, rejecting);
+        : checked(name, entry as Signature, method, rejecting, /* isMethod */ true);
     Reflect.set(prototype, name, checkedMethod);
   }
 }

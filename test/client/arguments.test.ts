@@ -381,6 +381,7 @@ test('so are null for options, false for a signal, and the extra arguments of an
     expect((await onClient('delete', 'k', options)).operations).toMatchObject([{ key: 'k' }]);
   const deleteOperation = library.deleteOperation as (key: string, ...rest: unknown[]) => unknown;
   expect(['a', 'b'].map(deleteOperation)).toMatchObject([{ key: 'a' }, { key: 'b' }]);
+  expect((await onClient('delete', 'k', 0)).error).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect((await onClient('resolve', 'k', 'v', 5000)).error).toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
 
