@@ -140,18 +140,18 @@ export const planParameters = async (
   words: readonly string[],
   options: ParameterOptions,
 ): Promise<GivenParameters> => {
+  const declarations = (): Declarations =>
+    typeof plan === 'string' ? declarationsOf(environment, [plan]) : plan();
   const parameters = await parametersOf(environment, words, options, (name, path) =>
-    valueOfFile(
-      environment,
-      name,
-      path,
-      typeof plan === 'string' ? declarationsOf(environment, [plan]) : plan(),
-    ),
+    valueOfFile(environment, name, path, declarations()),
   );
   const within: GivenParameters['within'] = (context) => {
     const { source } = context;
     const nodeList = (path: string): readonly string[] => {
-      const name = Object.keys(parameters).find((one) => mentionsFile(parameters[one], path));
+      const { selectors: selecting } = declarations();
+      const name = Object.keys(parameters).find(
+        (one) => selecting?.has(one) !== false && mentionsFile(parameters[one], path),
+      );
       if (name === undefined) return source.nodeList(path);
       if (options.params !== undefined)
         throw new UsageError(
