@@ -385,6 +385,25 @@ describe('a start names the nodes that were left half-way', () => {
     expect(site.takeWarnings()).toEqual([]);
   });
 
+  test('also after many runs on other nodes', async () => {
+    const site = await Site.begin(planOf(loop));
+    const first = await site.start();
+    await site.finish(first, 1, 'failed');
+    for (let count = 0; count < 27; count += 1)
+      await site.finish(await site.start({ parameters: { nodes: 'db1' } }), 2);
+    await site.start();
+    expect(site.takeWarnings()).toEqual([
+      expect.stringContaining(`run ${first.run} of this plan has left web1`),
+    ]);
+  });
+
+  test('but not those on which a probe has failed', async () => {
+    const site = await Site.begin(planOf(limited('probe', ', catch_errors: true')));
+    await site.finish(await site.start(), 1, 'failed');
+    await site.start();
+    expect(site.takeWarnings()).toEqual([]);
+  });
+
   test('but a resume does not, because it takes them first', async () => {
     const site = await Site.begin(planOf(loop));
     const first = await site.start();

@@ -89,20 +89,27 @@ const warnOfRollingRuns = async (
       warn(context, rollingWarning(run, other, nodes));
 };
 
-/** For each node, the last run is the last one that has started on it: a run on other nodes repairs nothing. */
+const readsAtOnce = 25;
+
+/** For each node, the last run is the last one that has started on it: a run on other nodes repairs nothing. `runsOfPlan` is newest first. */
 const warnOfHalfWayNodes = async (
   context: Reader,
   run: PlanRun,
   runsOfPlan: readonly KnownRun[],
 ): Promise<void> => {
   const remaining = new Set(rolloutsOf(run).nodes);
-  const lastEndedFirst = runsOfPlan.toSorted(
-    (one, other) => (other.result?.revision ?? Infinity) - (one.result?.revision ?? Infinity) || 0,
-  );
-  for (const known of lastEndedFirst) {
-    // A resumed run itself continues with the nodes that it inherits.
-    if (remaining.size === 0 || known.run === run.resumes?.run) return;
-    const facts = await readRunOn(context, known, remaining);
+  // A resumed run itself continues with the nodes that it inherits.
+  const resumedAt = runsOfPlan.findIndex((known) => known.run === run.resumes?.run);
+  const candidates = resumedAt < 0 ? runsOfPlan : runsOfPlan.slice(0, resumedAt);
+  const reads: (RunFacts | undefined)[] = [];
+  for (const [index, known] of candidates.entries()) {
+    if (remaining.size === 0) return;
+    // The last run usually answers for all nodes. A node that is new to the plan needs all others, which are read many at a time.
+    if (index === reads.length) {
+      const batch = candidates.slice(index, index + (index === 0 ? 1 : readsAtOnce));
+      reads.push(...(await Promise.all(batch.map((one) => readRunOn(context, one, remaining)))));
+    }
+    const facts = reads[index];
     if (facts === undefined) continue;
     const { begun, halfWay } = rolledNodes(facts);
     const nodes = new Set([...halfWay].filter((node) => remaining.has(node)));

@@ -1,6 +1,7 @@
 /** Where a finished run has left the nodes of its loops and limited steps. */
 import { isLoop } from '../loops.ts';
 import { isOk, isOutcome } from '../orders/order.ts';
+import type { Step } from '../plan.ts';
 import type { TargetView } from '../runs/view.ts';
 import type { RunFacts } from './facts.ts';
 import { rolloutsOf } from './rollouts.ts';
@@ -20,6 +21,9 @@ const hasSucceeded = ({ status }: TargetView): boolean => isOutcome(status) && i
 const hasBegun = ({ attempt, status }: TargetView): boolean =>
   attempt > 0 || status === 'changed' || status === 'failed' || status === 'lost';
 
+/** Its failure is an answer, and takes no node out of service. */
+const isProbe = (step: Step): boolean => step.catchErrors && !isLoop(step);
+
 export const rolledNodes = (facts: RunFacts): RolledNodes => {
   const { steps, rolloutByStep } = rolloutsOf(facts.run);
   const views = new Map(planView(facts).steps.map((view) => [view.name, view]));
@@ -27,7 +31,7 @@ export const rolledNodes = (facts: RunFacts): RolledNodes => {
   const [begun, halfWay] = [new Set<string>(), new Set<string>()];
   /** As `ROLLOUT NODE`. Consecutive limited steps may drain a node in one, and enable it in another. */
   const begunInSteps = new Set<string>();
-  for (const step of steps.filter((one) => !isRecoveryStep(one))) {
+  for (const step of steps.filter((one) => !isRecoveryStep(one) && !isProbe(one))) {
     const { halfDone = [], done = [], leftOut = {} } = results.get(step.name) ?? {};
     // A step that the run has excluded lists no target.
     if (results.has(step.name) && done.length + Object.keys(leftOut).length === 0) continue;
