@@ -312,11 +312,21 @@ export class WorkChecks implements WorkObserver {
 
   #judgeSequence({ key, work: { node }, run, step, isMain }: Done): void {
     const fail = (problem: string): void => this.#world.fail('order of steps', `${key} runs ${problem}`);
-    if (run.resumes?.done[step.name]?.includes(node) === true) fail('although it was ok in the resumed run');
+    if (run.resumes?.done[step.name]?.includes(node) === true && !this.#hasStartedOver(run, node))
+      fail('although it was ok in the resumed run');
     if (!isMain && !this.#hasDone(run, step, node, false)) fail('before the work of its step is ok');
     const loop = loopOf(run.plan, step);
     if (loop !== undefined) this.#judgeNeeds(run, loop, step.iteration?.node ?? '', fail);
     this.#judgeNeeds(run, step, node, fail);
+  }
+
+  /** The node has done a step whose comparison was false in the resumed run, and so repeats the steps below. */
+  #hasStartedOver({ resumes, done }: Run, node: string): boolean {
+    const wasFalse = (name = ''): boolean => resumes?.recompare?.[name]?.includes(node) === true;
+    return done.some(
+      ({ step: { name, iteration }, work }) =>
+        (work.node === node && wasFalse(name)) || (iteration?.node === node && wasFalse(iteration.loop)),
+    );
   }
 
   #judgeNeeds(run: Run, step: Step, node: string, fail: (problem: string) => void): void {
