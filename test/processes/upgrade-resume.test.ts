@@ -136,18 +136,16 @@ test('under a leader that records no cancellation, a resume relies on the orders
     'web2/second.1',
   ]);
 
-  for (const [canceller, plan] of [
-    [withoutLoops, 'lockstep'],
-    [command, 'roll'],
-  ] as const) {
-    const id = await site.cancelled(command, canceller, plan);
-    await site.deleteOrders(id);
-    expect(await site.plan(command, 'resume', id, '--no-wait')).toMatchObject({
-      stderr: expect.stringContaining(
-        'no record of which nodes were left half-way: check the nodes',
-      ) as string,
-    });
-  }
+  // Today's command stores the record of a loop itself.
+  const recorded = await site.cancelled(command, command, 'roll');
+  await site.deleteOrders(recorded);
+  expect(await site.resume(recorded)).toEqual(['web2/web.update@web2.1']);
+
+  const incomplete = await site.cancelled(command, withoutLoops, 'lockstep');
+  await site.deleteOrders(incomplete);
+  expect(await site.plan(command, 'resume', incomplete, '--no-wait')).toMatchObject({
+    stderr: expect.stringContaining('no record of which nodes were left half-way: check the nodes') as string,
+  });
 });
 
 // Promise: mixed-versions

@@ -170,7 +170,10 @@ test('a leader that takes over hours after the cancellation records it before it
   const site = await Site.begin(loop, { limits: { orderBytesMax: 1000 } });
   const { plans } = site.cluster;
   const run = await site.startUntil('web1/web.drain@web1.1');
-  await site.cluster.act(cancelRun(site.slowLink(run, 'web2/web.update@web2.1'), run));
+  const killed = site.slowLink(run, 'web2/web.update@web2.1', () => {
+    throw new Error('the command is killed after its write');
+  });
+  await expect(site.cluster.act(cancelRun(killed, run))).rejects.toThrow('killed');
   // With no order left open, only the missing record makes a new leader look at the run.
   const isClosed = (): boolean =>
     plans.nodes.futures.get(`nodes/web2/orders/${run.run}/web.update@web2.1/result`)?.state === 'resolved';
