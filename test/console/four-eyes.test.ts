@@ -122,7 +122,8 @@ test("a colleague's retry with the same idempotency key finds the first run", as
   const start = async (actor: string) =>
     (await asJob(github('mapped', actor), undefined, { 'idempotency-key': '7' })).json;
   const { run } = await start('bea-codes');
-  expect(await start('cyborg')).toEqual({ plan: 'deploy', run });
+  const warnings = [expect.stringContaining(`has already started run ${run}`)];
+  expect(await start('cyborg')).toEqual({ plan: 'deploy', run, warnings });
 });
 
 test('only the requests of a rule with actors have the field that an older leader refuses, and its jobs cannot omit it', async () => {

@@ -26,7 +26,8 @@ beforeAll(async () => {
   const published = (await api.call(visitor, 'POST /plans/deploy/runs')).json.run;
   const { run } = await startPlan(rig.adminContext(planTexts({ other: plan })), { plan: 'other' });
   for (const id of [published, run]) await api.call(visitor, `GET /runs/${id}?wait=60`);
-  names.push(published, run);
+  const { publishedAt } = (await api.call(visitor, 'GET /plans/deploy')).json;
+  names.push(published, run, publishedAt);
 });
 afterAll(() => rig.close());
 
@@ -45,9 +46,12 @@ const valid = (schema: JsonSchema): fc.Arbitrary<unknown> => {
     return fc.array(valid(schema.items ?? {}), { minLength: schema.minItems ?? 0, maxLength: 3 });
   if (type === 'string') {
     const random = fc.oneof(fc.string({ minLength }), fc.string({ minLength, unit: 'binary' }));
+    const fits = (text: string): boolean => pattern === undefined || new RegExp(pattern).test(text);
+    // Otherwise the filter could search for ever.
+    expect(names.some(fits), `add a name that matches ${pattern}`).toBe(true);
     return fc
       .oneof({ arbitrary: fc.constantFrom(...names), weight: 3 }, { arbitrary: random, weight: 1 })
-      .filter((text) => pattern === undefined || new RegExp(pattern).test(text));
+      .filter(fits);
   }
   if (type !== 'object') return anything;
   if (properties === undefined)
