@@ -8,7 +8,7 @@ export const isInsideRollout = (facts: RunFacts, nowMs: number): boolean => {
   const { run, orders, result } = facts;
   const { rolloutByStep } = rolloutsOf(run);
   if (rolloutByStep.size === 0 || orders.size === 0) return false;
-  // A run that is over stays inside until its nodes have been told to stop.
+  // A run that is over stays inside until its orders have ended.
   if (result !== undefined || nowMs >= lastMomentOf(facts))
     return [...orders].some(
       ([key, order]) => order.result === undefined && rolloutOfOrder(run, key) !== undefined,

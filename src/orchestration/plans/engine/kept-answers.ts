@@ -4,7 +4,7 @@
  *
  * A node may also have to repeat steps that it had finished. For example, `stop` and `upgrade` both run where the version is old. `upgrade`
  * fails, and a cleanup starts the service again. `upgrade` is due, so `stop` must get the same answer, although the version is new by now.
- * If nothing is due, the node is compared again in all steps: a leader that has switched over must not be told to do so again.
+ * If nothing is due, the node is compared again in all steps: a leader that has switched over must not do so again.
  */
 import { isResultOfLoop } from '../loops.ts';
 import type { Outcome } from '../orders/order.ts';

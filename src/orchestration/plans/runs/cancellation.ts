@@ -8,7 +8,7 @@
  *     the result is written      it still says that web1 is drained
  *
  * So that result is provisional. Once the run's orders have ended, the leader replaces it with the record, which it derives from them.
- * Older leaders do not, so a reader that has waited in vain derives the record itself.
+ * Older leaders do not, so a reader whose wait has timed out derives the record itself.
  */
 import { noBytes } from '../../../lib/values/index.ts';
 import { orchestratorName } from '../../../protocol/events/index.ts';
