@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { resolveOperation } from '../../../src/client/index.ts';
+import { resolveOperation, touchOperation } from '../../../src/client/index.ts';
 import { revisedWritesSince } from '../../../src/store/peers/index.ts';
 import { decodeCommand, type Command } from '../../../src/store/state/index.ts';
 import { ServerCluster } from './support/server-cluster.ts';
@@ -52,16 +52,28 @@ test('the TTL also ends if its write is still unanswered, and other writes stay 
   const writer = await cluster.node(follower, 'web1');
   const put = (value: string, ttl = {}): number =>
     writer.write([resolveOperation('k', value, { supersede: true, ...ttl })]);
-  put('on', { ttlMs: 1000 });
-  await cluster.answer(writer, put('on'));
-  await cluster.time.run(3000);
-  expect(cluster.server(leader).inspect().store.get('k')?.state).toBe('resolved');
+  const touch = (): number => writer.write([touchOperation('k', 1000)]);
+  const outlastsTtl = async (value: string): Promise<void> => {
+    await cluster.answer(writer, put(value));
+    await cluster.time.run(3000);
+    expect(cluster.server(leader).inspect().store.get('k')?.state, value).toBe('resolved');
+  };
+  put('with a TTL', { ttlMs: 1000 });
+  await outlastsTtl('with a TTL');
+  put('on');
+  touch();
+  await outlastsTtl('on');
+  touch();
+  await outlastsTtl('on');
   forwarded.length = 0;
   await cluster.answer(writer, put('on'));
   await cluster.answer(writer, put('on', { ttlMs: 1000 }));
   await cluster.time.run(100);
   await cluster.answer(writer, put('off'));
-  expect(forwarded.map((command) => 'isRevised' in command)).toEqual([false, false, false]);
+  put('one', { ttlMs: 1000 });
+  touch();
+  await cluster.answer(writer, put('another'));
+  expect(forwarded.map((command) => 'isRevised' in command)).toEqual(Array(6).fill(false));
 });
 
 // Promise: mixed-versions

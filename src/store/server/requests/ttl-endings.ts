@@ -6,13 +6,24 @@
  */
 import type { Operation } from '../../../protocol/index.ts';
 import type { Store } from '../../state/index.ts';
+import type { Commands } from './commands.ts';
 import type { InFlight } from './in-flight.ts';
 
+type Resolve = Extract<Operation, { readonly kind: 'resolve' }>;
+
+const setsSameValue = (other: Operation, { key, value }: Resolve): boolean =>
+  other.kind === 'resolve' && other.key === key && Buffer.compare(other.value, value) === 0;
+
 export class TtlEndings {
+  readonly #commands: Pick<Commands, 'somePendingOperation'>;
   /** The keys that get a TTL from an unanswered write of this server, oldest first. */
   readonly #coming = new Map<string, InFlight>();
 
-  /** Call it for each write, in the order of submission. */
+  constructor(commands: Pick<Commands, 'somePendingOperation'>) {
+    this.#commands = commands;
+  }
+
+  /** Call it for each write, just before it is submitted. */
   mayEndTtl(inFlight: InFlight, operations: readonly Operation[], store: Store): boolean {
     let mayEnd = false;
     for (const operation of operations) {
@@ -22,13 +33,19 @@ export class TtlEndings {
         this.#coming.delete(key);
         this.#coming.set(key, inFlight);
       } else if (operation.kind === 'resolve' && operation.supersede) {
-        const { expiresAtMs, value } = store.get(key) ?? {};
-        const isEqualWithTtl =
-          expiresAtMs !== undefined && value !== undefined && Buffer.compare(value, operation.value) === 0;
-        mayEnd ||= isEqualWithTtl || this.#coming.has(key);
+        mayEnd ||= this.#mayMeetOwnValueWithTtl(operation, operations, store);
       }
     }
     return mayEnd;
+  }
+
+  #mayMeetOwnValueWithTtl(operation: Resolve, batch: readonly Operation[], store: Store): boolean {
+    const { expiresAtMs, value } = store.get(operation.key) ?? {};
+    const isTtlComing = this.#coming.has(operation.key);
+    if (expiresAtMs === undefined && !isTtlComing) return false;
+    if (value !== undefined && Buffer.compare(value, operation.value) === 0) return true;
+    const isSame = (other: Operation): boolean => other !== operation && setsSameValue(other, operation);
+    return isTtlComing && (batch.some(isSame) || this.#commands.somePendingOperation(isSame));
   }
 
   forgetAnswered(): void {

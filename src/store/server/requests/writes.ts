@@ -63,11 +63,12 @@ export class Writes {
   readonly #waitingPrincipals = new Set<string>();
   /** Null if the subject has none. */
   readonly #fileQuotas = new WeakMap<Subject, Quotas | null>();
-  readonly #ttlEndings = new TtlEndings();
+  readonly #ttlEndings: TtlEndings;
 
   constructor(options: WritesOptions, owner: WritesOwner) {
     this.#options = options;
     this.#owner = owner;
+    this.#ttlEndings = new TtlEndings(options.commands);
   }
 
   /** Returns true if the request must wait behind an earlier write of its session. It is then dispatched again later. */
