@@ -132,24 +132,3 @@ export const lighterPackages = {
   },
   load: { filter: { id: /\/node_modules\/long\// }, handler: () => 'module.exports = undefined;' },
 };
-
-/**
- * Escapes all characters beyond ASCII. A single one makes Node.js decode the whole file slowly, into twice the memory.
- * @type {Plugin}
- */
-export const asciiOnly = {
-  name: 'ascii-only',
-  generateBundle: (_, files) => {
-    for (const file of Object.values(files)) {
-      if (file.type !== 'chunk') continue;
-      if (/(?:\\|String\.raw`[^`]*)[\u0080-\uffff]/.test(file.code))
-        throw new Error(
-          `${file.fileName} has a character that cannot be escaped: update scripts/bundle-plugins.mjs`,
-        );
-      file.code = file.code.replaceAll(
-        /[\u0080-\uffff]/g,
-        (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
-      );
-    }
-  },
-};

@@ -4,7 +4,6 @@ import { dirname, join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { bundlePages } from './bundle-pages.mjs';
 import {
-  asciiOnly,
   bundledApart,
   externalLevelDb,
   lazyBuiltins,
@@ -57,7 +56,8 @@ const chunksOf = async (input, output) => {
   const tsconfig = join(root, 'tsconfig.json');
   const modules = await rolldown({ cwd: root, platform: 'node', tsconfig, treeshake, ...input });
   const comments = { legal: false, annotation: false, jsdoc: false };
-  const files = await modules.generate({ comments, ...output });
+  // A single character beyond ASCII makes Node.js decode the whole file slowly, into twice the memory.
+  const files = await modules.generate({ comments, charset: 'ascii', ...output });
   await modules.close();
   return files.output.filter((file) => file.type === 'chunk');
 };
@@ -129,7 +129,7 @@ const futuresScript = () =>
   chunksOf(
     {
       input: join(source, 'cli/futures/script.ts'),
-      plugins: [moduleUrls(source), lighterPackages, asciiOnly],
+      plugins: [moduleUrls(source), lighterPackages],
       transform,
     },
     {
