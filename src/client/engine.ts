@@ -191,6 +191,11 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     return this.#connection.state;
   }
 
+  /** Until the signal is aborted, looks for another server once the present one has ignored a ping for this long. */
+  limitPatience(limitMs: number, until: AbortSignal): void {
+    this.#connection.limitPatience(limitMs, until);
+  }
+
   get session(): Pick<Session, 'id' | 'reserve'> {
     return this.#session;
   }

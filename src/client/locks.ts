@@ -38,6 +38,8 @@ export interface Lock extends AsyncDisposable {
 
 /** The rest of the TTL allows for clock drift, late timers, and the small steps that cluster time makes with a new leader. */
 const trustedShare = 0.9;
+/** How much of the TTL a silent server may use up. That leaves time to renew through another one. */
+const patienceShare = 0.25;
 /** One late answer can be due to an election or a reconnect. If this many in a row are late, the TTL is too short. */
 const lateAnswersMax = 3;
 /** The restore floor is this multiple of the cluster time at which the restored cluster has started. */
@@ -202,6 +204,8 @@ export class Locks {
     };
     if (!held.signal.aborted) trust(won);
     held.signal.addEventListener('abort', () => timers.clear(expiry));
+    // After a slow spell, the client would wait for a dead server for longer than the TTL.
+    parts.engine.limitPatience(ttlMs * patienceShare, held.signal);
     // `touch` fails if the key has expired. The value is compared too, because a cold backup uses generations again.
     held.renew(won, [toTouch(key, ttlMs, { ifGeneration: generation }), value], (outcome) => {
       if (isLost()) return;

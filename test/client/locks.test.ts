@@ -6,6 +6,7 @@ import { Site } from '../relay/support/site.ts';
 import { agentRealm, documentOf, nameOf, withSnapshots } from '../simulation/agent-policies.ts';
 import { saveSnapshot } from '../simulation/fleet/restore.ts';
 import { drawLocksPlan } from '../simulation/locks/plan.ts';
+import type { Machine } from '../simulation/machine.ts';
 import { inOwnTurn } from '../simulation/microtasks.ts';
 import { pause, startProgram, type Program } from '../simulation/programs.ts';
 import { World } from '../simulation/world.ts';
@@ -142,6 +143,26 @@ describe('a lock', () => {
       await lock.release();
       expect(await valueOf(stage.admin)).toBe(value);
     })(),
+  );
+
+  test(
+    'survives the silent death of its server, also after the link was slow',
+    staged(async (stage) => {
+      const { world } = stage;
+      const holder = stage.start(1);
+      await holder.client.clock();
+      stage.cutOff(holder);
+      const answered = holder.client.clock();
+      await stage.sleep(9000);
+      world.agentNetwork.unblockAll();
+      await answered;
+      const lock = await holder.client.lock(key);
+      const serves = ({ life }: Machine): boolean =>
+        life !== undefined && [...world.agentNetwork.agentsOf(life)].includes(holder.agent);
+      (world.machines.find(serves) ?? expect.unreachable()).crash({ silent: true, keepSome: true });
+      await stage.sleep(2 * ttlMs);
+      expect(lock.signal.reason).toBeUndefined();
+    }),
   );
 
   test(

@@ -154,6 +154,10 @@ export class Connection {
     return this.#silence.patienceMs;
   }
 
+  limitPatience(limitMs: number, until: AbortSignal): void {
+    this.#silence.limitPatience(limitMs, until);
+  }
+
   get isAfterPause(): boolean {
     return this.#silence.isAfterPause;
   }

@@ -4,7 +4,7 @@
  * A quiet connection is pinged. If no byte arrives within the client's patience after that, the server is suspected: the client looks for
  * another one, but keeps the connection. Servers answer pings without their disk or their peers, so a slow cluster is not suspected.
  *
- * Patience grows with each sign that the link or the servers are slow, and fades with time.
+ * Patience grows with each sign that the link or the servers are slow, and fades with time. A held lock limits it.
  *
  * It also notices a long pause of this process, which leaves it unknown whether the connection still exists.
  */
@@ -66,6 +66,7 @@ export class SilenceWatch {
   readonly #timer = new CallbackTimer((firedAtMs) => this.#environment.defer(() => this.#check(firedAtMs)));
   #watched: Watched | undefined;
   #raised = { patienceMs: 0, atMs: -Infinity };
+  readonly #patienceLimits = new Map<AbortSignal, number>();
 
   constructor(environment: ClientEnvironment, timers: Timers, sessionGraceMs: number, owner: SilenceOwner) {
     this.#environment = environment;
@@ -90,6 +91,13 @@ export class SilenceWatch {
   get patienceMs(): number {
     const halfLives = (this.#environment.now() - this.#raised.atMs) / patienceHalfLifeMs;
     return Math.max(patienceMsMin, this.#raised.patienceMs / 2 ** halfLives);
+  }
+
+  /** Until the signal is aborted, a ping gets at most this long, but never less than the minimum. */
+  limitPatience(limitMs: number, until: AbortSignal): void {
+    if (until.aborted) return;
+    this.#patienceLimits.set(until, Math.max(patienceMsMin, limitMs));
+    until.addEventListener('abort', () => this.#patienceLimits.delete(until));
   }
 
   /** Watches a link whose welcome has just arrived, instead of the previous one. */
@@ -204,7 +212,9 @@ export class SilenceWatch {
     if (!link.canPing || ping?.isOverdue === true) {
       this.#owner.dead(link, nowMs - heardAtMs);
     } else if (ping === undefined) {
-      watched.ping = { atMs: nowMs, patienceMs: this.patienceMs, isOverdue: false };
+      let { patienceMs } = this;
+      for (const limitMs of this.#patienceLimits.values()) patienceMs = Math.min(patienceMs, limitMs);
+      watched.ping = { atMs: nowMs, patienceMs, isOverdue: false };
       link.ping();
     } else {
       ping.isOverdue = true;
