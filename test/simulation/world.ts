@@ -469,7 +469,10 @@ export class World {
     const told = this.#told.get(listener);
     if (!access.active || told === undefined) return;
     const to = { realm: agentRealm, name: nameOf(agent) };
-    this.judge(() => access.sent({ ...told, to }, codec.decodeServerFrame(bytes)));
+    const frame = codec.decodeServerFrame(bytes);
+    // A change of members can come before a revocation in one batch of events. `#kept` checks the end of that batch.
+    if (frame.endpoints !== undefined && frame.answers.length + frame.pushes.length === 0) return;
+    this.judge(() => access.sent({ ...told, to }, frame));
   }
 
   #toldOfAccess(life: Life, server: string, events: readonly GatewayEvent[]): void {
