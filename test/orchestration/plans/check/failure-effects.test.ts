@@ -19,7 +19,8 @@ import { withLoop } from '../support/small-loops.ts';
 import { plan as planOf, smallPlans, step as stepOf } from '../support/small-plans.ts';
 
 const count = shortOrLong(120, 3000);
-const options = { memoryBytes: 2 ** 30, timeUsed: () => 0 };
+/** The sentences need no search for a verdict, which can take minutes. It gives up when its memory is full. */
+const options = { memoryBytes: 2 ** 16, timeUsed: () => 0 };
 
 type Random = (below: number) => number;
 
