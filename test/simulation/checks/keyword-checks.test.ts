@@ -153,18 +153,22 @@ const problemOf = (seed: number, counts: Counts): string | undefined => {
 // Promise: lockstep-plans-run-step-by-step
 // Promise: loops-keep-their-limit
 // Promise: cleanups-run-or-are-named
-test('random plans keep the promises of lockstep, for_each and always, across failures, timeouts, windows, cancellations and resumes', () => {
-  const counts = new Counts();
-  for (let seed = 0; seed < seeds; seed += 1) expect(problemOf(seed, counts)).toBeUndefined();
-  for (const what of [
-    'interrupted node of a loop resumed',
-    'half-done node taken over',
-    'half-done node named',
-    'shared comparison in a resumed run',
-    'opposite comparison in a resumed run',
-    'cleanup named as missed',
-    'cleanup in a run that ends failed',
-    'cleanup in a run that ends timed_out',
-  ])
-    expect(counts.get(what), what).toBeGreaterThan(10);
-}, seeds * 1000);
+test(
+  'random plans keep the promises of lockstep, for_each and always, across failures, timeouts, windows, cancellations and resumes',
+  () => {
+    const counts = new Counts();
+    for (let seed = 0; seed < seeds; seed += 1) expect(problemOf(seed, counts)).toBeUndefined();
+    for (const what of [
+      'interrupted node of a loop resumed',
+      'half-done node taken over',
+      'half-done node named',
+      'shared comparison in a resumed run',
+      'opposite comparison in a resumed run',
+      'cleanup named as missed',
+      'cleanup in a run that ends failed',
+      'cleanup in a run that ends timed_out',
+    ])
+      expect(counts.get(what), what).toBeGreaterThan(10);
+  },
+  seeds * 1000,
+);
