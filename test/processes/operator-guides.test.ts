@@ -14,7 +14,7 @@ import { npmArchive } from '../../scripts/packaging/archives.ts';
 import type { builtVersion, packageParts } from '../../scripts/packaging/contents.ts';
 import { debOf } from '../../scripts/packaging/deb.ts';
 import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
-import { buildOf, previousRelease, type OtherBuild } from '../support/other-build.ts';
+import { buildOf, lastOfSeries03, type OtherBuild } from '../support/other-build.ts';
 import { nodeScript } from '../support/release.ts';
 
 const execute = promisify(execFile);
@@ -91,7 +91,7 @@ const release = async (root: string): Promise<string> => {
 
 /** Returns the versions of both releases. */
 const startWorkstation = async (context: TestContext) => {
-  const built = await buildOf(previousRelease);
+  const built = await buildOf(lastOfSeries03);
   if (typeof built === 'string') context.skip(built);
   previous = built;
   registry = (await execute('npm', ['config', 'get', 'registry'])).stdout.trim();

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { cpSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, onTestFinished, test, type TestContext } from 'vitest';
 import { textOf, type Client } from '../../src/client/index.ts';
-import { buildOf, previousRelease } from '../support/other-build.ts';
+import { buildOf, lastOfSeries03 } from '../support/other-build.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 
 const key = 'shared/db/address';
@@ -68,7 +68,7 @@ test(
   'an older server refuses restored data, unless it has kept its numbers',
   { timeout: buildTimeoutMs },
   async (context: TestContext) => {
-    const old = await buildOf(previousRelease);
+    const old = await buildOf(lastOfSeries03);
     if (typeof old === 'string') context.skip(old);
     onTestFinished(() => old.close());
     const refused = await run(['server', '--config', await restore('refused')], { command: old.command });

@@ -1,16 +1,25 @@
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import process from 'node:process';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  describe,
+  expect,
+  onTestFinished,
+  test,
+  type TestContext,
+} from 'vitest';
 import { Load } from '../chaos/load.ts';
 import { checkHistory, problemsOf } from '../history/index.ts';
-import { buildOf, firstRelease, previousRelease } from '../support/other-build.ts';
+import { buildOf, firstRelease, lastOfSeries03, previousRelease } from '../support/other-build.ts';
 import type { OtherBuild } from '../support/other-build.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 import { realTolerances } from '../workloads/index.ts';
 
 /** The builds to upgrade from, unless the environment names another commit. */
-const revisions = process.env['FUTURESTORE_UPGRADE_FROM']?.split(',') ?? [firstRelease, previousRelease];
+const revisions = process.env['FUTURESTORE_UPGRADE_FROM']?.split(',') ?? [firstRelease, lastOfSeries03];
 
 /** The other build is made first. That takes ten seconds on a quiet machine, and minutes on a busy one. */
 const buildTimeoutMs = 1_200_000;
@@ -100,13 +109,15 @@ class MixedCluster {
     await this.goesOn();
   }
 
-  /** Causes a log entry that no older server can read, and waits until all servers have applied it. */
-  async logRefusal(): Promise<void> {
+  /** Causes the log's newest commands, if all members can read them, and waits until all servers have applied them. */
+  async logNewestCommands(): Promise<void> {
     const client = await this.processes.connect({ server: 1 });
     await client.resolve('secret', 'old', { sensitive: true });
     await expect(client.resolve('secret', 'new', { supersede: true })).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
     });
+    await client.resolve('setting', 'on', { ttlMs: 3_600_000 });
+    await client.resolve('setting', 'on', { supersede: true });
     for (const server of this.processes.ids) await (await this.processes.connect({ server })).get('secret');
   }
 
@@ -188,18 +199,39 @@ describe.each(revisions)('a cluster of this build and %s', (revision) => {
   });
 
   // Promise: mixed-versions
-  test('it is upgraded server by server, and back, under load', async ({ skip }) => {
+  test('under load, all servers but one are upgraded and rolled back, and then all are upgraded', async ({
+    skip,
+  }) => {
     if (typeof found === 'string') {
       skip(found);
       return;
     }
     const mixed = await MixedCluster.start(found, ['old', 'old', 'old']);
     await mixed.goesOn();
+    for (const id of [1, 2]) await mixed.restart(id, 'new');
+    await mixed.logNewestCommands();
+    for (const id of [1, 2]) await mixed.restart(id, 'old');
     for (const id of mixed.processes.ids) await mixed.restart(id, 'new');
-    await sleep(500);
-    await mixed.logRefusal();
-    for (const id of mixed.processes.ids) await mixed.restart(id, 'old');
-    await mixed.restart(2, 'new');
     await mixed.finish();
   });
 });
+
+// Promise: mixed-versions
+test(
+  'under load, all servers are upgraded, and rolled back to the previous release by restarting',
+  { timeout: buildTimeoutMs },
+  async (context: TestContext) => {
+    const previous = await buildOf(previousRelease);
+    if (typeof previous === 'string') context.skip(previous);
+    onTestFinished(() => previous.close());
+    const mixed = await MixedCluster.start(previous, ['old', 'old', 'old']);
+    await mixed.goesOn();
+    for (const id of mixed.processes.ids) await mixed.restart(id, 'new');
+    await mixed.logNewestCommands();
+    // Each server applies, as the previous release, what the others have logged while it was down.
+    for (const id of mixed.processes.ids) await mixed.restart(id, 'old');
+    const setting = await (await mixed.processes.connect({ server: 2 })).get('setting');
+    expect([setting?.state, setting?.expiresAtMs]).toEqual(['resolved', undefined]);
+    await mixed.finish();
+  },
+);

@@ -36,8 +36,11 @@ export const firstWithConsole = 'b8eee1d2';
 export const lastWithoutLoops = '39ff336c';
 export const firstWithLoops = '86a4d114';
 
+/** The last one of 0.3, which can read neither refusals in the log nor the numbers of a restored cluster. */
+export const lastOfSeries03 = '453efa64';
+
 /** The release that most sites upgrade from. Move it with each release. */
-export const previousRelease = '453efa64';
+export const previousRelease = '0e01146a';
 
 export interface OtherBuild {
   readonly commit: string;

@@ -1,28 +1,45 @@
 /**
- * How a cluster can return to 0.3. Once no member runs it, the log gets entries that 0.3 cannot read. A server may replay them at any later
- * time, so a rollback then needs a snapshot, which has no log.
+ * How a cluster can return to a release that cannot read all of today's log. Once no member runs such a release, the log gets those entries.
+ * A server may replay them at any later time, so a rollback then needs a snapshot, which has no log.
  */
 import type { MemberStatus } from '../../protocol/index.ts';
-import { isBehind } from './version-order.ts';
+import { isBehind, isVersion } from './version-order.ts';
 
-/** Ranks before all versions of 0.4, including pre-releases. */
-const firstWithNewerLog = '0.4.0-0';
+/** The releases before the version `before`, and from the previous row's on. A new log command adds a row. */
+const olderLogs = [
+  // `-0` ranks before all versions of 0.4, including pre-releases.
+  { to: '0.3', before: '0.4.0-0' },
+  { to: '0.4 before 0.4.2942', before: '0.4.2942' },
+] as const;
 
-export interface Rollback {
+interface Way {
   readonly method: 'restart' | 'snapshot' | 'unknown';
-  /** Absent if no member has reported an older version, because the cluster may never have run one. */
   readonly advice?: string;
 }
 
+/** `advice` is absent if no member has reported one of these releases, because the cluster may never have run one. */
+export type Rollback = (typeof olderLogs)[number] & Way;
+
 type Server = Pick<MemberStatus, 'name' | 'role' | 'version'>;
 
-export const rollbackOf = (members: readonly Server[]): Rollback => {
-  const possiblyOlder = members.filter(({ version }) => !isBehind(firstWithNewerLog, version));
+/** The oldest releases first. A rollback to any later release needs only restarts. */
+export const rollbacksOf = (members: readonly Server[]): Rollback[] =>
+  olderLogs.map((releases, row) => {
+    const from = olderLogs[row - 1]?.before ?? '';
+    const { method, advice } = wayBefore(releases.before, members);
+    const isReported = members.some(
+      ({ version }) => isBehind(version, releases.before) && !isBehind(version, from),
+    );
+    return { ...releases, method, ...(isReported && advice !== undefined && { advice }) };
+  });
+
+const wayBefore = (firstWithNewerLog: string, members: readonly Server[]): Way => {
+  const possiblyOlder = members.filter(
+    ({ version }) => isBehind(version, firstWithNewerLog) || !isVersion(version),
+  );
   if (possiblyOlder.length === 0) return { method: 'snapshot' };
-  const reportedOlder = possiblyOlder.filter(({ version }) => isBehind(version, firstWithNewerLog));
-  if (reportedOlder.length === 0) return { method: 'unknown' };
   // An unreachable server may have been upgraded since its last report.
-  const older = reportedOlder.filter(({ role }) => role !== 'unreachable');
+  const older = possiblyOlder.filter(({ role, version }) => role !== 'unreachable' && isVersion(version));
   const names = (older.length > 0 ? older : possiblyOlder).map(({ name }) => name).join(' or ');
   if (older.length === 0)
     return {

@@ -16,6 +16,8 @@ const sortKeyOf = (version: string): string | undefined => {
   return `${numbers}${suffix}`.replaceAll(/\d+/g, (digits) => digits.padStart(20, '0'));
 };
 
+export const isVersion = (version: string): boolean => sortKeyOf(version) !== undefined;
+
 /** False if either version is unknown. */
 export const isBehind = (version: string, other: string): boolean => {
   const key = sortKeyOf(version);
@@ -26,7 +28,7 @@ export const isBehind = (version: string, other: string): boolean => {
 /** Empty if no version is known. */
 export const newestOf = (versions: readonly string[]): string =>
   versions
-    .filter((version) => sortKeyOf(version) !== undefined)
+    .filter(isVersion)
     .reduce((newest, version) => (newest === '' || isBehind(newest, version) ? version : newest), '');
 
 /** The version that servers should have. This program's version is included, so that servers show as behind even if all are equally old. */

@@ -238,7 +238,7 @@ const settle = (state: ModelState, write: HistoryWrite, span: Span): Effect[] =>
     if (kind === 'resolved' && state.content === content) {
       if (write.ttlMs !== undefined) return refreshed(state, write.ttlMs, span);
       if (write.supersede !== true || state.earliestMs === undefined) return [{ kind: 'unchanged' }];
-      // The TTL ends, unless an older server is a member, or the write's server had not applied it yet.
+      // The TTL ends, unless an older server may be a member.
       return [{ kind: 'changed', next: changedTo(state, kind, content) }, { kind: 'unchanged' }];
     }
     if (write.supersede !== true) return [{ kind: 'failed', code: 'ALREADY_SETTLED' }];

@@ -44,11 +44,10 @@ test.each([
   },
 );
 
-test('the TTL also ends if its write is still unanswered, and other writes stay readable for a rollback', async () => {
+test('the TTL also ends if its write is still unanswered', async () => {
   const cluster = await ServerCluster.start({ servers: 3 });
   await cluster.time.run(2000);
   const [leader = 0, follower = 0] = [cluster.leader, ...cluster.followers];
-  const forwarded = recordForwarded(cluster, follower, leader);
   const writer = await cluster.node(follower, 'web1');
   const put = (value: string, ttl = {}): number =>
     writer.write([resolveOperation('k', value, { supersede: true, ...ttl })]);
@@ -65,15 +64,27 @@ test('the TTL also ends if its write is still unanswered, and other writes stay 
   await outlastsTtl('on');
   touch();
   await outlastsTtl('on');
-  forwarded.length = 0;
-  await cluster.answer(writer, put('on'));
-  await cluster.answer(writer, put('on', { ttlMs: 1000 }));
+});
+
+// Promise: conflicts-refused
+test("the TTL also ends if the writer's server has not applied it yet", async () => {
+  const cluster = await ServerCluster.start({ servers: 3 });
+  await cluster.time.run(2000);
+  const [leader = 0, follower = 0] = [cluster.leader, ...cluster.followers];
+  const [first, second] = [await cluster.node(leader, 'web1'), await cluster.node(follower, 'web2')];
+  const stored = (id: number) => cluster.server(id).inspect().store.get('k');
+  let isBehind = true;
+  cluster.network.lose(leader, follower, () => isBehind);
+  await cluster.answer(first, first.write([resolveOperation('k', 'on', { ttlMs: 5000 })]));
+  const request = second.write([resolveOperation('k', 'on', { supersede: true })]);
   await cluster.time.run(100);
-  await cluster.answer(writer, put('off'));
-  put('one', { ttlMs: 1000 });
-  touch();
-  await cluster.answer(writer, put('another'));
-  expect(forwarded.map((command) => 'isRevised' in command)).toEqual(Array(6).fill(false));
+  expect(stored(follower)).toBeUndefined();
+  isBehind = false;
+  expect(await cluster.answer(second, request)).toMatchObject({ kind: 'written' });
+  await cluster.time.run(10_000);
+  expect(cluster.ids.map(stored)).toMatchObject(
+    cluster.ids.map(() => ({ state: 'resolved', generation: 1 })),
+  );
 });
 
 // Promise: mixed-versions

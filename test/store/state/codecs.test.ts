@@ -33,7 +33,8 @@ const operation: fc.Arbitrary<Operation> = fc
     preconditions: ifRevision === undefined ? {} : { ifRevision },
     ...(ttlMs === undefined ? {} : { ttlMs }),
   }));
-const command: fc.Arbitrary<Extract<Command, { kind: 'write' }>> = fc.record(
+type Write = Extract<Command, { kind: 'write' }>;
+const unrevised: fc.Arbitrary<Write> = fc.record(
   {
     kind: fc.constant('write' as const),
     origin: fc.record({ member: whole, incarnation: whole, request: whole }, { noNullPrototype: true }),
@@ -50,24 +51,35 @@ const command: fc.Arbitrary<Extract<Command, { kind: 'write' }>> = fc.record(
   { noNullPrototype: true },
 );
 
+const command = fc.oneof(
+  unrevised,
+  unrevised.map((write): Write => ({ ...write, isRevised: true })),
+);
+
 const generated = ({
   origin,
   session,
+  principal,
+  sequence,
+  answeredBelow,
   operations,
-  ...write
-}: Extract<Command, { kind: 'write' }>): Uint8Array =>
-  messages.log.Command.encode({
+  isRevised,
+}: Write): Uint8Array => {
+  const sessionId = Buffer.from(session, 'hex');
+  const write = {
+    sessionId,
+    principal,
+    sequence,
+    answeredBelow,
+    operations: operations.map(operationToMessage),
+  };
+  return messages.log.Command.encode({
     originMember: origin.member,
     originRun: origin.incarnation,
     originRequest: origin.request,
-    write: {
-      sessionId: Buffer.from(session, 'hex'),
-      principal: write.principal,
-      sequence: write.sequence,
-      answeredBelow: write.answeredBelow,
-      operations: operations.map(operationToMessage),
-    },
+    ...(isRevised ? { revisedWrite: { write } } : { write }),
   }).finish();
+};
 
 test('a write is encoded to the same bytes as by the generated code, and decodes to the same write', () => {
   fc.assert(

@@ -13,7 +13,7 @@
 import assert from 'node:assert/strict';
 import { TransientMap } from '../../../lib/collections/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
-import { FuturestoreError, type Operation } from '../../../protocol/index.ts';
+import { FuturestoreError } from '../../../protocol/index.ts';
 import type { Dropped, Proposal, Raft, Token } from '../../raft/index.ts';
 import {
   decodeCommand,
@@ -169,13 +169,6 @@ export class Commands {
       principals.add(command.principal);
     }
     return { sessions, principals };
-  }
-
-  /** Tests the operations of the own writes that have no result yet. */
-  somePendingOperation(test: (operation: Operation) => boolean): boolean {
-    for (const { command } of this.#pending.values())
-      if (command.kind === 'write' && command.operations.some(test)) return true;
-    return false;
   }
 
   /** The most that the own commands without a result can add to the store's size. */

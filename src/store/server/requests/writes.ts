@@ -6,7 +6,7 @@
  *
  * Older servers cannot read such commands. While one is a member, this server checks the limits itself, and answers a refusal at once.
  */
-import type { Failure } from '../../../protocol/index.ts';
+import type { Failure, Operation } from '../../../protocol/index.ts';
 import { isNeededForOrders } from '../../../protocol/keys/index.ts';
 import { parsePrincipal, type Principal, type ScopeLimits } from '../../../protocol/scopes/index.ts';
 import { growthBytesMaxOf } from '../../state/index.ts';
@@ -19,7 +19,6 @@ import type { Commands } from './commands.ts';
 import type { InFlight } from './in-flight.ts';
 import { protectionFailure } from './protection.ts';
 import type { Reads } from './reads.ts';
-import { TtlEndings } from './ttl-endings.ts';
 
 type Write = Extract<GatewayRequest, { readonly kind: 'write' }>;
 type WriteCommand = Extract<CommandBody, { readonly kind: 'write' }>;
@@ -55,6 +54,10 @@ interface Suspect {
   readonly behind: InFlight[];
 }
 
+/** Only such an operation has another effect in a `revised_write`. Whether its key has a TTL is for the log to say. */
+const endsAnyTtl = (operation: Operation): boolean =>
+  operation.kind === 'resolve' && operation.supersede && operation.ttlMs === undefined;
+
 export class Writes {
   readonly #options: WritesOptions;
   readonly #owner: WritesOwner;
@@ -63,12 +66,10 @@ export class Writes {
   readonly #waitingPrincipals = new Set<string>();
   /** Null if the subject has none. */
   readonly #fileQuotas = new WeakMap<Subject, Quotas | null>();
-  readonly #ttlEndings: TtlEndings;
 
   constructor(options: WritesOptions, owner: WritesOwner) {
     this.#options = options;
     this.#owner = owner;
-    this.#ttlEndings = new TtlEndings(options.commands);
   }
 
   /** Returns true if the request must wait behind an earlier write of its session. It is then dispatched again later. */
@@ -103,7 +104,6 @@ export class Writes {
 
   /** Judges the suspects that need not wait any longer. Call it at the end of each iteration. */
   advance(): void {
-    this.#ttlEndings.forgetAnswered();
     if (this.#suspectsBySession.size === 0) return;
     this.#waitingPrincipals.clear();
     const released: InFlight[][] = [];
@@ -184,8 +184,7 @@ export class Writes {
     if (events !== undefined) command = { ...command, events };
     if (limits !== undefined && this.#options.clusterVersion.canLogDecide) command = { ...command, limits };
     const { byServer } = write;
-    const mayEndTtl = this.#ttlEndings.mayEndTtl(inFlight, operations, this.#options.store());
-    if ((byServer ?? mayEndTtl) && this.#options.clusterVersion.canReadRevisedWrites)
+    if ((byServer ?? operations.some(endsAnyTtl)) && this.#options.clusterVersion.canReadRevisedWrites)
       command = { ...command, isRevised: true, ...(byServer && { byServer }) };
     this.#owner.submitCommand(command, inFlight);
   }

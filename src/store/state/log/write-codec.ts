@@ -1,6 +1,6 @@
 /**
- * A hand-written protobuf codec for plain writes: `write` commands without any optional field. It exists for speed, because nearly
- * all commands in the log are of this kind. It produces the same bytes as the code that is generated from log.proto.
+ * A hand-written protobuf codec for plain writes: `write` commands with no optional field but `isRevised`. It exists for speed, because
+ * nearly all commands in the log are of this kind. It produces the same bytes as the code that is generated from log.proto.
  */
 import {
   numberToSend,
@@ -22,6 +22,10 @@ const originMemberTag = varintTag(1);
 const originIncarnationTag = varintTag(2);
 const originRequestTag = varintTag(3);
 const writeBodyTag = lengthDelimitedTag(4);
+const revisedWriteTag = lengthDelimitedTag(28);
+
+// The field of a revised write, the nested message GuardedWrite, that holds its body.
+const guardedBodyTag = lengthDelimitedTag(1);
 
 // The fields of the write's body, the nested message SessionWrite.
 const sessionTag = lengthDelimitedTag(1);
@@ -35,19 +39,20 @@ export const isPlainWrite = ({
   events,
   limits,
   refusal,
-  isRevised,
-}: CommandOf<'write'>): boolean => (authorship ?? events ?? limits ?? refusal ?? isRevised) === undefined;
+  byServer,
+}: CommandOf<'write'>): boolean => (authorship ?? events ?? limits ?? refusal ?? byServer) === undefined;
 
 export const encodePlainWrite = (
   writer: PlainWriter,
   command: Extract<Command, { readonly kind: 'write' }>,
 ): void => {
-  const { origin, session, principal, sequence, answeredBelow, operations } = command;
+  const { origin, session, principal, sequence, answeredBelow, operations, isRevised } = command;
   encodeNumber(writer, originMemberTag, origin.member);
   encodeNumber(writer, originIncarnationTag, origin.incarnation);
   encodeNumber(writer, originRequestTag, origin.request);
   // `fork` opens a nested message, and `ldelim` closes it.
-  writer.uint32(writeBodyTag).fork();
+  if (isRevised) writer.uint32(revisedWriteTag).fork();
+  writer.uint32(isRevised ? guardedBodyTag : writeBodyTag).fork();
   checkSessionId(session);
   writer.uint32(sessionTag);
   writer.hex(session);
@@ -60,6 +65,7 @@ export const encodePlainWrite = (
     writer.ldelim();
   }
   writer.ldelim();
+  if (isRevised) writer.ldelim();
 };
 
 /** Omits 0, as proto3 does. */
@@ -82,21 +88,35 @@ export const tryDecodePlainWrite = (reader: StrictReader, end: number): Command 
     if (tag === originMemberTag) origin.member = reader.uint64();
     else if (tag === originIncarnationTag) origin.incarnation = reader.uint64();
     else if (tag === originRequestTag) origin.request = reader.uint64();
-    else if (tag === writeBodyTag) {
-      const bodyLength = reader.size();
-      const isLastField = reader.pos + bodyLength === end;
+    else if (tag === writeBodyTag || tag === revisedWriteTag) {
+      const isRevised = tag === revisedWriteTag;
+      if (isRevised && !(isLastField(reader, end) && reader.pos < end && reader.tag() === guardedBodyTag))
+        return undefined;
       // The reader returns Infinity for a number that is not a safe integer.
       const areSafeIntegers = Number.isFinite(origin.member + origin.incarnation + origin.request);
-      return isLastField && areSafeIntegers ? tryDecodeBody(reader, end, origin) : undefined;
+      return isLastField(reader, end) && areSafeIntegers
+        ? tryDecodeBody(reader, end, origin, isRevised)
+        : undefined;
     } else return undefined;
   }
   return undefined;
 };
 
+/** Reads the length of a nested message, and returns whether that message ends at the position `end`. */
+const isLastField = (reader: StrictReader, end: number): boolean => {
+  const length = reader.size();
+  return reader.pos + length === end;
+};
+
 /** The last decoded principal. An agent often sends many writes in a row, which then share one string. */
 let lastPrincipal = '';
 
-const tryDecodeBody = (reader: StrictReader, end: number, origin: Origin): Command | undefined => {
+const tryDecodeBody = (
+  reader: StrictReader,
+  end: number,
+  origin: Origin,
+  isRevised: boolean,
+): Command | undefined => {
   let session = '';
   let principal = '';
   let sequence = 0;
@@ -123,5 +143,7 @@ const tryDecodeBody = (reader: StrictReader, end: number, origin: Origin): Comma
   const areSafeIntegers = Number.isFinite(sequence + answeredBelow);
   const sessionHexDigits = 2 * sessionIdBytes;
   if (reader.pos !== end || !areSafeIntegers || session.length !== sessionHexDigits) return undefined;
-  return { origin, kind: 'write', session, principal, sequence, answeredBelow, operations };
+  return isRevised
+    ? { origin, kind: 'write', session, principal, sequence, answeredBelow, operations, isRevised }
+    : { origin, kind: 'write', session, principal, sequence, answeredBelow, operations };
 };
