@@ -93,7 +93,7 @@ db1   connected    changed 5h ago
       status: () => Promise.reject(new FuturestoreError('PERMISSION_DENIED', 'no policy allows it')),
     };
     const { stdout, stderr } = await runCommand(['nodes'], { client });
-    expect([stdout, stderr]).toEqual([expect.stringContaining('version 0.1.0 is behind 0.4.'), '']);
+    expect([stdout, stderr]).toEqual([expect.stringContaining('version 0.1.0 is behind 0.5.'), '']);
   });
 
   test('says why the table may be empty', async () => {

@@ -1,9 +1,16 @@
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import type { PeerPresence } from '../../../src/store/peers/index.ts';
+import { peerProtocolVersion, type PeerPresence } from '../../../src/store/peers/index.ts';
 import { encodeFrame } from '../../../src/store/peers/peer-codec.ts';
 import type { PeerFrame, PeerHello } from '../../../src/store/peers/peer-codec.ts';
 import { batchOf, heartbeat, nameOf, one, Ports, startPair, startPeer, two } from './cluster.ts';
 import { answersTo, hello, letIn, RawListener } from './raw.ts';
+
+test('a series has one peer protocol, so a new protocol needs a new minor version', () => {
+  const protocols: Record<string, number> = { '0.5.0': 15 };
+  const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
+  expect(peerProtocolVersion).toBe(protocols[version]);
+});
 
 describe('two servers of this version', () => {
   test('use the newest version, and tell each other the position of their disk and its earlier runs', async () => {
