@@ -199,8 +199,8 @@ export interface Resumes {
   readonly due?: Readonly<Record<string, readonly string[]>>;
   /** By step: the targets for which `Step.only` was false, and is tested again. */
   readonly recompare?: Readonly<Record<string, readonly string[]>>;
-  /** By loop: the nodes that have started its sub-plan without finishing it. They go first, because they may be out of service. */
-  readonly halfDone?: Readonly<Record<string, readonly string[]>>;
+  /** By loop, or by step with a limit: the nodes that were left half-way there (`engine/half-way.ts`). */
+  readonly halfWay?: Readonly<Record<string, readonly string[]>>;
 }
 
 /** The value of `plans/PLAN/runs/RUN/result`. */
@@ -232,8 +232,10 @@ export interface StepResult {
   readonly ruledOut?: readonly string[];
   /** In a rollback or a cleanup: the targets that the run's end stopped before they had an order. Nothing was undone on them. */
   readonly unordered?: readonly string[];
-  /** In a loop: the nodes that started the sub-plan, and did not succeed. */
+  /** In a loop: the nodes that started the sub-plan, and did not succeed. Older versions read it under this name. */
   readonly halfDone?: readonly string[];
+  /** In any other step with a limit: the targets that had an order when the run's end stopped them. */
+  readonly interrupted?: readonly string[];
   /** The targets that failed or were skipped, with the cause. */
   readonly leftOut: Readonly<Record<string, Pick<OrderResult, 'outcome' | 'cause'>>>;
 }

@@ -160,8 +160,8 @@ test(
     for (let seed = 0; seed < seeds; seed += 1) expect(problemOf(seed, counts)).toBeUndefined();
     for (const what of [
       'interrupted node of a loop resumed',
-      'half-done node taken over',
-      'half-done node named',
+      'half-way node taken over',
+      'half-way node named',
       'shared comparison in a resumed run',
       'opposite comparison in a resumed run',
       'cleanup named as missed',

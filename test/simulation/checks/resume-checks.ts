@@ -30,7 +30,7 @@ export class ResumeChecks {
   admitted(log: RunLog, { key }: LoggedOrder, loop: Step, node: string): void {
     if (!this.#halfWay.has(node)) return;
     this.#judge.count(
-      this.#halfWay.get(node)?.name === loop.name ? 'half-done node resumed' : 'half-done node taken over',
+      this.#halfWay.get(node)?.name === loop.name ? 'half-way node resumed' : 'half-way node taken over',
     );
     const known = new Set(
       this.#earlierRuns.flatMap(({ orders }) => orders.filter(({ step }) => step.iteration).map(subjectOf)),
@@ -43,7 +43,7 @@ export class ResumeChecks {
     const asks = iterationOf(log.run.plan, loop.name, node).some(({ work }) => work.kind === 'approve');
     if (!wasTaken && !asks && newcomers.length >= (loop.concurrency ?? 1))
       this.#judge.fail(
-        'half-done nodes',
+        'half-way nodes',
         `${key} is ordered after ${newcomers.join(', ')}, although ${node} was left half-way`,
       );
   }
@@ -72,10 +72,10 @@ export class ResumeChecks {
       if (isTaken(node)) this.#halfWay.delete(node);
       else if (outcome === 'ok' && !noop)
         this.#judge.fail(
-          'half-done nodes',
+          'half-way nodes',
           `${log.id} is ok, although ${node} is still half-way in ${loop.name}`,
         );
-      else if (cause.includes(`left ${node} half-way`)) this.#judge.count('half-done node named');
+      else if (cause.includes(`left ${node} half-way`)) this.#judge.count('half-way node named');
     }
     this.#earlierRuns.push(log);
     for (const order of log.orders) {

@@ -6,6 +6,8 @@ import {
   areRivals,
   autoRerunPlanName,
   boltPlanName,
+  cancellationRecord,
+  cancelledResult,
   isAdHoc,
   isInsideRollout,
   nodeNamesText,
@@ -13,7 +15,7 @@ import {
   rolledNodes,
   rolloutsOf,
 } from '../../plans/index.ts';
-import type { PlanRun, RunFacts } from '../../plans/index.ts';
+import type { PlanResult, PlanRun, RunFacts } from '../../plans/index.ts';
 import { clusterTime, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { ifAllowed, listAll } from '../reads.ts';
@@ -89,6 +91,10 @@ const warnOfRollingRuns = async (
       warn(context, rollingWarning(run, other, nodes));
 };
 
+/** Where the run stands. The stored result of a cancellation may be out of date, so the orders are preferred. */
+const resultSoFar = (facts: RunFacts): PlanResult =>
+  cancellationRecord(facts, 0) ?? facts.result ?? cancelledResult(facts, '');
+
 const readsAtOnce = 25;
 
 /** For each node, the last run is the last one that has started on it: a run on other nodes repairs nothing. `runsOfPlan` is newest first. */
@@ -111,7 +117,7 @@ const warnOfHalfWayNodes = async (
     }
     const facts = reads[index];
     if (facts === undefined) continue;
-    const { begun, halfWay } = rolledNodes(facts);
+    const { begun, halfWay } = rolledNodes(facts.run, resultSoFar(facts));
     const nodes = new Set([...halfWay].filter((node) => remaining.has(node)));
     for (const node of begun) remaining.delete(node);
     if (facts.result === undefined || nodes.size === 0) continue;

@@ -1,50 +1,210 @@
-/** Where a finished run has left the nodes of its loops and limited steps. */
-import { isLoop } from '../loops.ts';
-import { isOk, isOutcome } from '../orders/order.ts';
-import type { Step } from '../plan.ts';
-import type { TargetView } from '../runs/view.ts';
-import type { RunFacts } from './facts.ts';
+/**
+ * A node is *half-way* if a run has started its pass through a loop, or through consecutive steps with a limit, and no run has finished that
+ * pass. It may be out of service.
+ *
+ * This follows from a run and its result alone. A resumed run inherits such nodes. They go first in any loop that selects them, and the run
+ * fails if none does (`passed-over.ts`).
+ */
+import { isLoop, withIterations } from '../loops.ts';
+import type { Outcome } from '../orders/order.ts';
+import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
 import { rolloutsOf } from './rollouts.ts';
-import { isRecoveryStep } from './rules.ts';
-import { planView } from './view.ts';
+import { canTakeOver, impliedAnswer, isRecoveryStep } from './rules.ts';
+import { leftHalfWayAt, planTimedOut } from './words.ts';
+
+type NodesOfStep = readonly [step: string, nodes: readonly string[]];
+
+export const resultsByName = ({ steps }: PlanResult): ReadonlyMap<string, StepResult> =>
+  new Map(steps.map((step) => [step.name, step]));
+
+export const inheritedDone = ({ resumes }: PlanRun, step: string): readonly string[] =>
+  resumes !== undefined && Object.hasOwn(resumes.done, step) ? (resumes.done[step] ?? []) : [];
+
+/** Whether a target that did not succeed had an order. One without an order was either skipped, or stopped together with the run. */
+export const impliesOrder = (outcome: Outcome, result: PlanResult): boolean =>
+  outcome !== 'skipped' && outcome !== (result.outcome === 'timed_out' ? 'timed_out' : 'cancelled');
+
+/** What a loop has done with its nodes in this run. */
+interface LoopEnd {
+  readonly loop: Step;
+  /** Unlike the loop's `done`, this omits the nodes that it has not selected, and those that an earlier run has finished. */
+  readonly finished: ReadonlySet<string>;
+  readonly interrupted: readonly string[];
+  readonly failed: ReadonlySet<string>;
+}
+
+export const loopEnds = (run: PlanRun, result: PlanResult): readonly LoopEnd[] => {
+  const results = resultsByName(result);
+  const loops = withIterations(run.plan.steps).filter(({ step }) => isLoop(step));
+  return loops.map(({ step: loop, iterations }) => {
+    const { done = [], halfDone = [], leftOut = {} } = results.get(loop.name) ?? {};
+    const [doneNow, doneBefore] = [new Set(done), new Set(inheritedDone(run, loop.name))];
+    const finished = iterations
+      .filter(({ node }) => doneNow.has(node) && !doneBefore.has(node))
+      .filter(({ steps }) => steps.some(({ name }) => (results.get(name)?.done.length ?? 0) > 0));
+    const isInterrupted = (node: string): boolean => {
+      const { outcome, cause = '' } = leftOut[node] ?? {};
+      const wasInside =
+        cause.startsWith(leftHalfWayAt('')) || cause.includes(planTimedOut(run.plan.timeoutMs));
+      return outcome === 'cancelled' || wasInside;
+    };
+    return {
+      loop,
+      finished: new Set(finished.map(({ node }) => node)),
+      interrupted: halfDone.filter(isInterrupted),
+      failed: new Set(halfDone.filter((node) => !isInterrupted(node))),
+    };
+  });
+};
+
+/** An interrupted node still has its slot, whereas a failed one has given it up. So the failed nodes come last. */
+const halfWayInLoops = (run: PlanRun, result: PlanResult): readonly NodesOfStep[] => {
+  const inherited = new Map(Object.entries(run.resumes?.halfWay ?? {}));
+  const ends = loopEnds(run, result);
+  return ends.map(({ loop, interrupted, failed }, position) => {
+    // A loop that selects all its nodes will take the node in any case, and should still take it first.
+    const selectsAll = loop.only === undefined && loop.when.length === 0;
+    const takers = ends.filter((other, at) =>
+      selectsAll ? at === position : canTakeOver(other.loop, loop, at < position),
+    );
+    const isSettled = (node: string): boolean =>
+      takers.some((end) => end.finished.has(node) || end.failed.has(node));
+    const earlier = (inherited.get(loop.name) ?? []).filter((node) => !isSettled(node));
+    return [loop.name, [...new Set([...interrupted, ...earlier, ...failed])]];
+  });
+};
+
+/** What a step with a limit has done with its nodes in this run. */
+interface LimitedStepEnd {
+  readonly step: Step;
+  readonly begun: readonly string[];
+  readonly unfinished: readonly string[];
+}
+
+/** A step that catches its errors is a probe: its failure is an answer, and takes no node out of service. */
+const limitedStepEnds = (run: PlanRun, result: PlanResult): readonly LimitedStepEnd[] => {
+  const results = resultsByName(result);
+  const steps = rolloutsOf(run).steps.filter((step) => !isLoop(step) && !step.catchErrors);
+  return steps.map((step) => {
+    const own = results.get(step.name);
+    if (own === undefined) return { step, begun: [], unfinished: step.targets };
+    const { outcome, done, leftOut, interrupted = [], recompare = [], ruledOut = [] } = own;
+    const outcomes = new Map(Object.entries(leftOut));
+    // A step that the run has excluded lists no target.
+    if (outcome === 'skipped' && done.length + outcomes.size === 0)
+      return { step, begun: [], unfinished: [] };
+    const succeeded = new Set(done);
+    const unfinished = step.targets.filter((node) => !succeeded.has(node));
+    const withoutOrder = new Set([...inheritedDone(run, step.name), ...recompare, ...ruledOut]);
+    const begun = [
+      ...done.filter((node) => !withoutOrder.has(node)),
+      ...unfinished.filter((node) => impliesOrder(outcomes.get(node)?.outcome ?? outcome, result)),
+      ...interrupted,
+    ];
+    return { step, begun, unfinished };
+  });
+};
+
+/** Whether no node passes the comparisons of both, as with a step for the replicas and one for the leader. */
+const areAlternatives = ({ only: passed = [] }: Step, { only: next = [] }: Step): boolean =>
+  passed.some((known) => next.some((comparison) => impliedAnswer(comparison, known) === false));
+
+/** One step may drain a node, and a later one enable it. The node is listed under the first step that it has yet to finish. */
+const halfWayInLimitedSteps = (run: PlanRun, result: PlanResult): readonly NodesOfStep[] => {
+  const inherited = new Map(Object.entries(run.resumes?.halfWay ?? {}));
+  const { rolloutByStep } = rolloutsOf(run);
+  /** By pass and node: the step in which the node has last worked, until the node is listed. */
+  const passes = new Map<string, Map<string, Step | 'listed'>>();
+  return limitedStepEnds(run, result).map(({ step, begun, unfinished }) => {
+    // A rollback is a pass of its own: a node that it has not reached is still in service.
+    const name = `${isRecoveryStep(step)} ${rolloutByStep.get(step.name) ?? ''}`;
+    const pass = passes.get(name) ?? new Map<string, Step | 'listed'>();
+    passes.set(name, pass);
+    for (const node of [...begun, ...(inherited.get(step.name) ?? [])])
+      if (pass.get(node) !== 'listed') pass.set(node, step);
+    const nodes = unfinished.filter((node) => {
+      const last = pass.get(node);
+      return last !== undefined && last !== 'listed' && !areAlternatives(last, step);
+    });
+    for (const node of nodes) pass.set(node, 'listed');
+    return [step.name, nodes];
+  });
+};
+
+/** By loop or step, the nodes that this run or one that it resumes has left half-way, in the order in which they continue. */
+export const halfWayAfter = (run: PlanRun, result: PlanResult): NonNullable<Resumes['halfWay']> =>
+  Object.fromEntries(
+    [...halfWayInLoops(run, result), ...halfWayInLimitedSteps(run, result)].filter(
+      ([, nodes]) => nodes.length > 0,
+    ),
+  );
 
 export interface RolledNodes {
-  /** The nodes on which the run has started one of these steps. */
+  /** The nodes for which this run, and no earlier one, says whether they are half-way. */
   readonly begun: ReadonlySet<string>;
-  /** Those of them that may still be out of service. */
   readonly halfWay: ReadonlySet<string>;
 }
 
-const hasSucceeded = ({ status }: TargetView): boolean => isOutcome(status) && isOk(status);
+/** Where a finished run has left its nodes, for other runs. A dry run leaves none half-way. */
+export const rolledNodes = (run: PlanRun, result: PlanResult): RolledNodes => {
+  const { rolloutByStep } = rolloutsOf(run);
+  const nodesIn = (lists: readonly NodesOfStep[]): readonly string[] =>
+    lists.flatMap(([step, nodes]) => (rolloutByStep.has(step) ? nodes : []));
+  const halfWay = nodesIn(Object.entries(halfWayAfter(run, result)));
+  const begun = nodesIn([
+    ...loopEnds(run, result).map(({ loop, finished }): NodesOfStep => [loop.name, [...finished]]),
+    ...limitedStepEnds(run, result).map((end): NodesOfStep => [end.step.name, end.begun]),
+  ]);
+  return { begun: new Set([...begun, ...halfWay]), halfWay: new Set(halfWay) };
+};
 
-/** Once the orders are deleted, the result does not tell a node that was stopped in a step from one that was queued. */
-const hasBegun = ({ attempt, status }: TargetView): boolean =>
-  attempt > 0 || status === 'changed' || status === 'failed' || status === 'lost';
+/** A node that a loop has to answer for, because it was left half-way there, or in an earlier loop with the same sub-plan. */
+export interface HalfWay {
+  /** The loop in which it was left. */
+  readonly leftIn: string;
+  /** The loops above this one that may take it over. */
+  readonly earlierLoops: readonly string[];
+  /** The first loop below this one that may take it over. */
+  readonly laterLoop: string | undefined;
+}
 
-/** Its failure is an answer, and takes no node out of service. */
-const isProbe = (step: Step): boolean => step.catchErrors && !isLoop(step);
+interface NodesForLoop {
+  /** The nodes that start before all others, in this order. */
+  readonly first: readonly string[];
+  readonly byNode: ReadonlyMap<string, HalfWay>;
+}
 
-export const rolledNodes = (facts: RunFacts): RolledNodes => {
-  const { steps, rolloutByStep } = rolloutsOf(facts.run);
-  const views = new Map(planView(facts).steps.map((view) => [view.name, view]));
-  const results = new Map(facts.result?.steps.map((result) => [result.name, result]));
-  const [begun, halfWay] = [new Set<string>(), new Set<string>()];
-  /** As `ROLLOUT NODE`. Consecutive limited steps may drain a node in one, and enable it in another. */
-  const begunInSteps = new Set<string>();
-  for (const step of steps.filter((one) => !isRecoveryStep(one) && !isProbe(one))) {
-    const { halfDone = [], done = [], leftOut = {} } = results.get(step.name) ?? {};
-    // A step that the run has excluded lists no target.
-    if (results.has(step.name) && done.length + Object.keys(leftOut).length === 0) continue;
-    const [halfDoneNodes, doneEarlier] = [new Set(halfDone), new Set(facts.run.resumes?.done[step.name])];
-    for (const target of views.get(step.name)?.targets ?? []) {
-      const { node } = target;
-      const place = `${rolloutByStep.get(step.name) ?? ''} ${node}`;
-      const isBegun =
-        hasBegun(target) || halfDoneNodes.has(node) || (hasSucceeded(target) && !doneEarlier.has(node));
-      if (isBegun) begun.add(node);
-      if (isBegun && !isLoop(step)) begunInSteps.add(place);
-      if (!hasSucceeded(target) && (isBegun || (!isLoop(step) && begunInSteps.has(place)))) halfWay.add(node);
+/** `loops` are all loops of the plan, in its order. */
+export const halfWayNodesFor = (
+  loop: Step,
+  loops: readonly Step[],
+  resumes: Resumes | undefined,
+): NodesForLoop => {
+  const lists = new Map(Object.entries(resumes?.halfWay ?? {}));
+  const done = new Map(Object.entries(resumes?.done ?? {}));
+  const position = loops.indexOf(loop);
+  const byNode = new Map<string, HalfWay>();
+  for (const [ownerAt, owner] of loops.slice(0, position + 1).entries()) {
+    const nodes = lists.get(owner.name) ?? [];
+    if (nodes.length === 0 || !canTakeOver(loop, owner, false)) continue;
+    const takers = [...loops.entries()]
+      .filter(([at, other]) => canTakeOver(other, owner, at < ownerAt))
+      .map(([at, { name, targets }]) => ({
+        at,
+        name,
+        targets: new Set(targets),
+        done: new Set(done.get(name)),
+      }));
+    for (const node of nodes) {
+      const own = takers.filter((taker) => taker.targets.has(node) && !taker.done.has(node));
+      byNode.set(node, {
+        leftIn: owner.name,
+        earlierLoops: own.filter(({ at }) => at < position).map(({ name }) => name),
+        laterLoop: own.find(({ at }) => at > position)?.name,
+      });
     }
   }
-  return { begun, halfWay };
+  // The nodes of later loops come first, because they were left more recently.
+  const first = loops.toReversed().flatMap(({ name }) => lists.get(name) ?? []);
+  return { first: [...new Set(first)], byNode };
 };

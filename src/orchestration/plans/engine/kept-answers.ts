@@ -7,34 +7,17 @@
  * If nothing is due, the node is compared again in all steps: a leader that has switched over must not do so again.
  */
 import { isResultOfLoop } from '../loops.ts';
-import type { Outcome } from '../orders/order.ts';
-import {
-  resultReferenceText,
-  type Comparison,
-  type PlanResult,
-  type PlanRun,
-  type Resumes,
-  type Step,
-  type StepResult,
-} from '../plan.ts';
+import type { Comparison, PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import { impliesOrder } from './half-way.ts';
 import { workedTargets } from './recompare.ts';
+import { impliedAnswer } from './rules.ts';
 
 type NodesByStep = Resumes['done'];
 
-/** The unsuccessful targets that had an order. A target without an order was either skipped, or stopped together with the run. */
-const unsuccessfulOrderedTargets = ({ leftOut }: StepResult, result: PlanResult): readonly string[] => {
-  const stoppedWithRun: Outcome = result.outcome === 'timed_out' ? 'timed_out' : 'cancelled';
-  return Object.entries(leftOut)
-    .filter(([, { outcome }]) => outcome !== 'skipped' && outcome !== stoppedWithRun)
+const unsuccessfulOrderedTargets = ({ leftOut }: StepResult, result: PlanResult): readonly string[] =>
+  Object.entries(leftOut)
+    .filter(([, { outcome }]) => impliesOrder(outcome, result))
     .map(([node]) => node);
-};
-
-/** The answer to `comparison`, if it follows from `known` being true. */
-const impliedAnswer = (comparison: Comparison, known: Comparison): boolean | undefined => {
-  if (resultReferenceText(comparison) !== resultReferenceText(known)) return undefined;
-  if (known.text === comparison.text) return comparison.isEqual === known.isEqual;
-  return known.isEqual ? !comparison.isEqual : undefined;
-};
 
 const allOf = (answers: readonly (boolean | undefined)[]): boolean | undefined => {
   if (answers.includes(false)) return false;
@@ -55,14 +38,14 @@ export interface Progress {
   /** By step, the targets whose work need not be repeated. */
   readonly done: NodesByStep;
   readonly startsOver: (step: Step, node: string) => boolean;
-  readonly halfDoneNodes: ReadonlySet<string>;
+  readonly halfWayInLoops: ReadonlySet<string>;
 }
 
 /** Returns `due`, and `done` with the nodes whose comparisons stay false. */
 export const keptAnswers = (
   { plan, resumes }: PlanRun,
   result: PlanResult,
-  { done, startsOver, halfDoneNodes }: Progress,
+  { done, startsOver, halfWayInLoops }: Progress,
 ): { readonly due: NodesByStep; readonly done: NodesByStep } => {
   const results = new Map(result.steps.map((step) => [step.name, step]));
   const doneByStep = new Map(Object.entries(done));
@@ -87,7 +70,7 @@ export const keptAnswers = (
     // A rollback has left the node half-way, so the loop that had updated it must take it again.
     if (isResultOfLoop(own))
       for (const node of workedTargets(own))
-        if (halfDoneNodes.has(node) && !finished.has(node)) due.add(node);
+        if (halfWayInLoops.has(node) && !finished.has(node)) due.add(node);
     const comparisons = only.filter((comparison) => !repeatedProbes.has(comparison.step));
     return [{ name, targets, comparisons, own, due, done: finished }];
   });

@@ -76,7 +76,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   const earlier = (name: string): StepState | undefined => context.earlier.get(name);
   let overtakenCount = 0;
   for (const iteration of iterations) {
-    const { node, halfDone } = iteration;
+    const { node, halfWay } = iteration;
     if (done.has(node)) {
       settle(iteration, unchangedState);
       continue;
@@ -90,16 +90,16 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
     const outside =
       context.stateAtGate ?? context.stateOfNode(node) ?? finalStateWithoutOrder(prepared, earlier, node);
     if (outside === undefined) queue.push(iteration);
-    else if (halfDone === undefined || context.stateAtGate !== undefined || outside.outcome === undefined)
+    else if (halfWay === undefined || context.stateAtGate !== undefined || outside.outcome === undefined)
       settle(iteration, outside);
-    else passedOver.push({ iteration, halfDone, state: outside });
+    else passedOver.push({ iteration, halfWay, state: outside });
   }
 
-  const othersWait = queue.some(({ halfDone }) => halfDone === undefined);
+  const othersWait = queue.some(({ halfWay }) => halfWay === undefined);
   const left = passedOverNodes(step, passedOver, othersWait, context.earlier);
   for (const { iteration, state } of passedOver) {
     const ownState = left.states.get(iteration.index) ?? state;
-    // A stranded node does not keep the other half-done ones from finishing.
+    // A stranded node does not keep the other half-way ones from finishing.
     if (left.stranded.has(iteration.node)) states[iteration.index] = ownState;
     else settle(iteration, ownState);
   }
@@ -115,10 +115,10 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   const isTimedOut = facts.isTimedOut === true && step.always !== true;
   let blockedState: TargetState | undefined;
   for (const iteration of stillQueued) {
-    // A half-done node needs no further slot, and comes before all others in the queue.
-    if (iteration.halfDone === undefined) blockedState ??= left.stateOfOthers;
+    // A half-way node needs no further slot, and comes before all others in the queue.
+    if (iteration.halfWay === undefined) blockedState ??= left.stateOfOthers;
     if (blockedState === undefined) {
-      const running = counts.running + (iteration.halfDone === undefined ? left.slots : 0);
+      const running = counts.running + (iteration.halfWay === undefined ? left.slots : 0);
       const admission = admissionOf(step, { ...counts, running }, facts.window);
       if (admission.kind === 'never') blockedState = skippedState(admission.reason);
       else if (isTimedOut) blockedState = skippedState(words.planTimedOut(facts.run.plan.timeoutMs));

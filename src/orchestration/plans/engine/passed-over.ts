@@ -1,11 +1,11 @@
 /**
- * What becomes of a node that was left half-way (`half-done.ts`), if a loop does not start it.
+ * What becomes of a node that was left half-way (`half-way.ts`), if a loop does not start it.
  *
  * For example, `replicas` and then `leader` run the same sub-plan, and db2 is left drained in `replicas`. It becomes the leader before the
  * run is resumed. `leader` will take it, but until then it keeps its slot in `replicas`. If the other replicas need that slot, the run fails.
  */
 import type { Step } from '../plan.ts';
-import type { HalfDone } from './half-done.ts';
+import type { HalfWay } from './half-way.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
 import { concurrencyOf } from './rules.ts';
 import type { StepState } from './step-state.ts';
@@ -18,7 +18,7 @@ type Fate = 'taken' | 'undecided' | 'deferred' | 'stranded';
 
 const fateOf = (
   node: string,
-  { earlierLoops, laterLoop }: HalfDone,
+  { earlierLoops, laterLoop }: HalfWay,
   earlier: ReadonlyMap<string, StepState>,
 ): Fate => {
   const states = earlierLoops.flatMap((name) => earlier.get(name) ?? []);
@@ -32,14 +32,14 @@ export const fateInExcludedLoop = (
   { iterations = [] }: PreparedStep,
   earlier: ReadonlyMap<string, StepState>,
 ): 'undecided' | 'stranded' | undefined => {
-  const fates = new Set(iterations.map(({ node, halfDone }) => halfDone && fateOf(node, halfDone, earlier)));
+  const fates = new Set(iterations.map(({ node, halfWay }) => halfWay && fateOf(node, halfWay, earlier)));
   return (['undecided', 'stranded'] as const).find((fate) => fates.has(fate));
 };
 
 /** `state` says why the loop does not start the node. */
 export interface PassedOver {
   readonly iteration: PreparedIteration;
-  readonly halfDone: HalfDone;
+  readonly halfWay: HalfWay;
   readonly state: TargetState;
 }
 
@@ -60,20 +60,20 @@ export const passedOverNodes = (
   othersWait: boolean,
   earlier: ReadonlyMap<string, StepState>,
 ): PassedOverNodes => {
-  const fates = nodes.map((one) => ({ ...one, fate: fateOf(one.iteration.node, one.halfDone, earlier) }));
+  const fates = nodes.map((one) => ({ ...one, fate: fateOf(one.iteration.node, one.halfWay, earlier) }));
   const slots = fates.filter(({ fate }) => fate === 'deferred').length;
   const undecided = fates.find(({ fate }) => fate === 'undecided');
   if (undecided !== undefined) {
-    const waiting = waitingState(words.waitsForStep(undecided.halfDone.earlierLoops.join(', ')));
+    const waiting = waitingState(words.waitsForStep(undecided.halfWay.earlierLoops.join(', ')));
     const states = new Map(nodes.map(({ iteration }) => [iteration.index, waiting]));
     return { states, stranded: new Set(), slots, stateOfOthers: waiting };
   }
   const lacksSlot = othersWait && slots >= concurrencyOf(step);
   const states = new Map<number, TargetState>();
   const stranded = new Set<string>();
-  for (const { iteration, halfDone, state, fate } of fates) {
+  for (const { iteration, halfWay, state, fate } of fates) {
     const { node, index } = iteration;
-    const { leftIn, laterLoop } = halfDone;
+    const { leftIn, laterLoop } = halfWay;
     states.set(index, state);
     if (fate === 'taken' || (fate === 'deferred' && !lacksSlot)) continue;
     const reason =

@@ -4,7 +4,7 @@ import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
 import { bypassProblem } from '../approvals/rule.ts';
 import { isLoop, loopProblem, stepsWithLoopsMax, withIterations } from '../loops.ts';
 import { isNodeWork, type Plan, type PlanRun, type Step } from '../plan.ts';
-import { halfDoneNodesOf, type HalfDone } from './half-done.ts';
+import { halfWayNodesFor, type HalfWay } from './half-way.ts';
 import { impliedNeedsOf } from './needs.ts';
 import { recomparedBefore } from './recompare.ts';
 import { needsOf, type Need } from './rules.ts';
@@ -54,7 +54,7 @@ export interface PreparedIteration {
   /** The node's index in the loop's targets. */
   readonly index: number;
   readonly steps: readonly PreparedStep[];
-  readonly halfDone: HalfDone | undefined;
+  readonly halfWay: HalfWay | undefined;
 }
 
 /** Limits the cost of a decision, which visits every step. It is checked here, because a stored plan need not come from the compiler. */
@@ -216,7 +216,7 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
   const outerSteps = prepare(outline.map(({ step }) => step)).map((prepared, position): PreparedStep => {
     steps.push(prepared);
     if (!isLoop(prepared.step)) return prepared;
-    const { first, byNode } = halfDoneNodesOf(prepared.step, loops, run.resumes);
+    const { first, byNode } = halfWayNodesFor(prepared.step, loops, run.resumes);
     const firstNodes = new Map(first.map((node, rank) => [node, rank]));
     const rankOf = ({ node }: PreparedIteration): number => firstNodes.get(node) ?? firstNodes.size;
     const iterations = (outline[position]?.iterations ?? []).map((iteration, index) => ({
@@ -224,7 +224,7 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
       index,
       steps: prepare(iteration.steps),
       // A dry run has taken no node out of service.
-      halfDone: prepared.isDryRun ? undefined : byNode.get(iteration.node),
+      halfWay: prepared.isDryRun ? undefined : byNode.get(iteration.node),
     }));
     for (const iteration of iterations) steps.push(...iteration.steps);
     return {

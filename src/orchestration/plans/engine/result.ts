@@ -8,7 +8,7 @@ import { storedResultBytes } from '../records/plans.ts';
 import { unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { finalAnswers } from './final-answers.ts';
-import { isRecoveryStep, stepsToRepeat } from './rules.ts';
+import { concurrencyOf, isRecoveryStep, stepsToRepeat } from './rules.ts';
 import { runStateOf } from './run-state.ts';
 import type { RunState, StepState } from './step-state.ts';
 import { causeSentence, leftHalfWayAt, tooManyFailuresToList, withMissedCleanups } from './words.ts';
@@ -57,10 +57,12 @@ export const resultOf = (
   const repeated = stepsToRepeat(steps.map(({ step }) => step));
   const stepResults = steps.map((state, index): StepResult => {
     const unordered = unorderedUndoTargets(state);
+    const interrupted = interruptedTargets(state);
     const result = {
       ...stepResult(state, unfinished),
       ...(unordered.length > 0 && { unordered }),
-      ...(isLoop(state.step) && { halfDone: halfDoneNodes(state) }),
+      ...(isLoop(state.step) && { halfDone: unfinishedNodes(state) }),
+      ...(interrupted.length > 0 && { interrupted }),
     };
     if (state.step.only === undefined) return result;
     return { ...result, ...finalAnswers(state, stepsVisibleTo(steps, index), repeated.has(state.step.name)) };
@@ -78,11 +80,20 @@ const unorderedUndoTargets = ({ step, targets }: StepState): readonly string[] =
   });
 };
 
-const halfDoneNodes = ({ step, targets }: StepState): readonly string[] =>
+const unfinishedNodes = ({ step, targets }: StepState): readonly string[] =>
   step.targets.filter((node) => {
     const { attempt = 0, outcome = 'cancelled' } = targets.get(node) ?? {};
     return attempt > 0 && !isOk(outcome);
   });
+
+const interruptedTargets = (state: StepState): readonly string[] => {
+  const { step, targets } = state;
+  if (isLoop(step) || step.iteration !== undefined || concurrencyOf(step) === Infinity) return [];
+  return unfinishedNodes(state).filter((node) => {
+    const { outcome = 'cancelled' } = targets.get(node) ?? {};
+    return outcome === 'cancelled' || outcome === 'timed_out';
+  });
+};
 
 /** A step inside a loop sees only those of its own iteration, which are listed together. */
 const stepsVisibleTo = (steps: readonly StepState[], index: number): readonly StepState[] => {
@@ -161,6 +172,7 @@ const withoutFailedTargets = ({
   done,
   due,
   halfDone,
+  interrupted,
   recompare,
   ruledOut,
   leftOut,
@@ -178,6 +190,7 @@ const withoutFailedTargets = ({
     ...(due && { due }),
     ...(ruledOut && { ruledOut }),
     ...(halfDone && { halfDone }),
+    ...(interrupted && { interrupted }),
     leftOut: {},
   };
 };

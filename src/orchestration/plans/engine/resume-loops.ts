@@ -1,16 +1,10 @@
 /** What a resumed run inherits from the loops (`../loops.ts`) of the earlier one. `done` lists, by step, the targets that need no repeat. */
-import { isLoop, withIterations } from '../loops.ts';
-import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import { withIterations } from '../loops.ts';
+import type { PlanResult, PlanRun, Step, StepResult } from '../plan.ts';
+import { inheritedDone, loopEnds, resultsByName } from './half-way.ts';
 import { canTakeOver, isRecoveryStep } from './rules.ts';
-import { leftHalfWayAt, planTimedOut } from './words.ts';
 
 type NodesByStep = ReadonlyMap<string, readonly string[]>;
-
-const resultsByName = ({ steps }: PlanResult): ReadonlyMap<string, StepResult> =>
-  new Map(steps.map((step) => [step.name, step]));
-
-const inheritedDone = ({ resumes }: PlanRun, step: string): readonly string[] =>
-  resumes !== undefined && Object.hasOwn(resumes.done, step) ? (resumes.done[step] ?? []) : [];
 
 /** The nodes on which a rollback or a cleanup has run, or has tried to. */
 export const undoneNodes = (
@@ -26,39 +20,6 @@ export const undoneNodes = (
 const mayHaveUndone = (run: PlanRun, step: Step, result: StepResult | undefined): boolean => {
   if (result === undefined || !(isRecoveryStep(step) || step.always === true)) return false;
   return undoneNodes(run, result).length > 0;
-};
-
-/** What a loop has done with its nodes in this run. */
-interface LoopEnd {
-  readonly loop: Step;
-  /** Unlike the loop's `done`, this omits the nodes that it has not selected, and those that an earlier run has finished. */
-  readonly finished: ReadonlySet<string>;
-  readonly interrupted: readonly string[];
-  readonly failed: ReadonlySet<string>;
-}
-
-const loopEnds = (run: PlanRun, result: PlanResult): readonly LoopEnd[] => {
-  const results = resultsByName(result);
-  const loops = withIterations(run.plan.steps).filter(({ step }) => isLoop(step));
-  return loops.map(({ step: loop, iterations }) => {
-    const { done = [], halfDone = [], leftOut = {} } = results.get(loop.name) ?? {};
-    const [doneNow, doneBefore] = [new Set(done), new Set(inheritedDone(run, loop.name))];
-    const finished = iterations
-      .filter(({ node }) => doneNow.has(node) && !doneBefore.has(node))
-      .filter(({ steps }) => steps.some(({ name }) => (results.get(name)?.done.length ?? 0) > 0));
-    const isInterrupted = (node: string): boolean => {
-      const { outcome, cause = '' } = leftOut[node] ?? {};
-      const wasInside =
-        cause.startsWith(leftHalfWayAt('')) || cause.includes(planTimedOut(run.plan.timeoutMs));
-      return outcome === 'cancelled' || wasInside;
-    };
-    return {
-      loop,
-      finished: new Set(finished.map(({ node }) => node)),
-      interrupted: halfDone.filter(isInterrupted),
-      failed: new Set(halfDone.filter((node) => !isInterrupted(node))),
-    };
-  });
 };
 
 /**
@@ -85,10 +46,10 @@ export const doneInsideLoops = (
         ({ finished, interrupted, failed }) =>
           finished.has(node) || failed.has(node) || interrupted.includes(node),
       );
-    const [succeededNodes, halfDoneNodes] = [new Set(succeeded), new Set(halfDone)];
+    const [succeededNodes, halfWayNodes] = [new Set(succeeded), new Set(halfDone)];
     for (const { node, steps } of iterations) {
       const wasUndone =
-        halfDoneNodes.has(node) && steps.some((step) => mayHaveUndone(run, step, results.get(step.name)));
+        halfWayNodes.has(node) && steps.some((step) => mayHaveUndone(run, step, results.get(step.name)));
       if (finishedNodes.has(node)) for (const { name, targets } of steps) corrected.set(name, targets);
       else if (
         wasUndone ||
@@ -102,25 +63,4 @@ export const doneInsideLoops = (
     }
   }
   return corrected;
-};
-
-/**
- * By loop, the nodes that this or an earlier run has left half-way, in the order in which they continue. An interrupted node still has its
- * slot, whereas a failed one has given it up. So the failed nodes come last.
- */
-export const halfDoneAfter = (run: PlanRun, result: PlanResult): NonNullable<Resumes['halfDone']> => {
-  const inherited = new Map(Object.entries(run.resumes?.halfDone ?? {}));
-  const ends = loopEnds(run, result);
-  const entries = ends.map(({ loop, interrupted, failed }, position) => {
-    // A loop that selects all its nodes will take the node in any case, and should still take it first.
-    const selectsAll = loop.only === undefined && loop.when.length === 0;
-    const takers = ends.filter((other, at) =>
-      selectsAll ? at === position : canTakeOver(other.loop, loop, at < position),
-    );
-    const isSettled = (node: string): boolean =>
-      takers.some((end) => end.finished.has(node) || end.failed.has(node));
-    const earlier = (inherited.get(loop.name) ?? []).filter((node) => !isSettled(node));
-    return [loop.name, [...new Set([...interrupted, ...earlier, ...failed])]] as const;
-  });
-  return Object.fromEntries(entries.filter(([, nodes]) => nodes.length > 0));
 };

@@ -2,18 +2,20 @@
  * What a resumed run inherits from the earlier one: the work that succeeded, and what its conditions had found.
  *
  * A step has two kinds of conditions. `when` tests the outcomes of earlier steps. `only` has comparisons, which test an earlier step's
- * result to decide whether a target has work to do, such as "the installed version is not 2.4". Half-done work can change that result, so
+ * result to decide whether a target has work to do, such as "the installed version is not 2.4". Unfinished work can change that result, so
  * some targets keep their answers (`kept-answers.ts`), and the others are compared again (`recompare.ts`).
  *
  * In a step's result, `done` lists the targets that succeeded, and `leftOut` those that failed or were skipped. A run's own `resumes` is
  * what it inherited, if it was itself resumed.
  */
 import { hasApprovalRule } from '../approvals/rule.ts';
+import { isLoop } from '../loops.ts';
 import { isOk } from '../orders/order.ts';
 import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import { halfWayAfter } from './half-way.ts';
 import { keptAnswers, type Progress } from './kept-answers.ts';
 import { outdatedTargets, recompareAfter } from './recompare.ts';
-import { doneInsideLoops, halfDoneAfter, undoneNodes } from './resume-loops.ts';
+import { doneInsideLoops, undoneNodes } from './resume-loops.ts';
 import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 
 /**
@@ -23,16 +25,19 @@ import { isRecoveryStep, stepsToRepeat } from './rules.ts';
  */
 export const resumedRun = (run: PlanRun, id: string, result: PlanResult, startedBy?: string): PlanRun => {
   const changed = changedSteps(run, result);
-  const halfDone = halfDoneAfter(run, result);
+  const halfWay = halfWayAfter(run, result);
+  const halfWayByStep = new Map(Object.entries(halfWay));
   const recompare = recompareAfter(run, result);
   const { done, due } = keptAnswers(run, result, {
     ...doneAfter(run, result, new Map(Object.entries(recompare))),
-    halfDoneNodes: new Set(Object.values(halfDone).flat()),
+    halfWayInLoops: new Set(
+      run.plan.steps.filter(isLoop).flatMap(({ name }) => halfWayByStep.get(name) ?? []),
+    ),
   });
   const resumes: Resumes = {
     run: id,
     done,
-    ...(Object.keys(halfDone).length > 0 && { halfDone }),
+    ...(Object.keys(halfWay).length > 0 && { halfWay }),
     ...(changed.length > 0 && { changed }),
     ...(Object.keys(due).length > 0 && { due }),
     ...(Object.keys(recompare).length > 0 && { recompare }),

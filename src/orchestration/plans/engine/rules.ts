@@ -7,7 +7,7 @@
  * docs/internals/orchestration.md explains how to add a keyword.
  */
 import { isOk, type Outcome } from '../orders/order.ts';
-import type { Condition, Step } from '../plan.ts';
+import { resultReferenceText, type Comparison, type Condition, type Step } from '../plan.ts';
 import type { ClosedWindow } from './facts.ts';
 import * as words from './words.ts';
 
@@ -66,6 +66,13 @@ export const voteOf = (
     default:
       return outcome === wantedOutcome ? 'for' : 'neither';
   }
+};
+
+/** The answer to `comparison`, if it follows from `known` being true. */
+export const impliedAnswer = (comparison: Comparison, known: Comparison): boolean | undefined => {
+  if (resultReferenceText(comparison) !== resultReferenceText(known)) return undefined;
+  if (known.text === comparison.text) return comparison.isEqual === known.isEqual;
+  return known.isEqual ? !comparison.isEqual : undefined;
 };
 
 /** Whether the step runs only after a failure, such as a rollback. */

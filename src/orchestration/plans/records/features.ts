@@ -260,7 +260,7 @@ const runRule = fields<PlanRun>({
     changed: noFeature,
     due: noFeature,
     recompare: noFeature,
-    halfDone: noFeature,
+    halfWay: noFeature,
   }),
   requesters: needsFeature('approval_rules'),
   untilMs: needsFeature('windows'),

@@ -158,6 +158,7 @@ const stepResults = list(
     ruledOut: optional(nameList),
     // The nodes that a loop has left half-way.
     halfDone: optional(nameList),
+    interrupted: optional(nameList),
     unordered: optional(nameList),
     // The targets that failed or were skipped.
     leftOut: dictionary(object(outcomeFields)),

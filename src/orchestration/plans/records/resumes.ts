@@ -13,7 +13,7 @@ import type { Resumes } from '../plan.ts';
 
 const changedName = '/changed';
 const duePrefix = '/due/';
-const halfDonePrefix = '/half-done/';
+const halfWayPrefix = '/half-done/';
 const recomparePrefix = '/recompare/';
 
 export const toStoredResumes = ({
@@ -22,13 +22,13 @@ export const toStoredResumes = ({
   changed,
   due = {},
   recompare = {},
-  halfDone = {},
+  halfWay = {},
 }: Resumes): Resumes => {
   const storedDone: Record<string, readonly string[]> = { ...done };
   if (changed !== undefined) storedDone[changedName] = changed;
   for (const [step, nodes] of Object.entries(due)) storedDone[duePrefix + step] = nodes;
   for (const [step, nodes] of Object.entries(recompare)) storedDone[recomparePrefix + step] = nodes;
-  for (const [step, nodes] of Object.entries(halfDone)) storedDone[halfDonePrefix + step] = nodes;
+  for (const [step, nodes] of Object.entries(halfWay)) storedDone[halfWayPrefix + step] = nodes;
   return { run, done: storedDone };
 };
 
@@ -41,13 +41,13 @@ export const fromStoredResumes = ({ run, done }: Resumes): Resumes => {
       .map(([name, nodes]) => [name.slice(prefix.length), nodes]);
   const due = entriesUnder(duePrefix);
   const recompare = entriesUnder(recomparePrefix);
-  const halfDone = entriesUnder(halfDonePrefix);
+  const halfWay = entriesUnder(halfWayPrefix);
   return {
     run,
     done: Object.fromEntries(entries.filter(([name]) => !name.startsWith('/'))),
     ...(changed !== undefined && { changed }),
     ...(due.length > 0 && { due: Object.fromEntries(due) }),
-    ...(halfDone.length > 0 && { halfDone: Object.fromEntries(halfDone) }),
+    ...(halfWay.length > 0 && { halfWay: Object.fromEntries(halfWay) }),
     ...(recompare.length > 0 && { recompare: Object.fromEntries(recompare) }),
   };
 };

@@ -239,13 +239,13 @@ describe('a resumed run', () => {
       return run.resumed();
     };
 
-    test('updates a half-done leader as the replica that it has become, and only once', () => {
+    test('updates a half-way leader as the replica that it has become, and only once', () => {
       const run = withLeader(failedOnLeader(), 'b');
       expect(run.finish().filter((order) => order.includes('@a'))).toEqual(stepsFor('a'));
       expect(run.result?.outcome).toBe('ok');
     });
 
-    test('drains a half-done node again if another loop could have enabled it', () => {
+    test('drains a half-way node again if another loop could have enabled it', () => {
       expect(withLeader(failedOnLeader(), 'a').finish()).toEqual(['last.drain@a lb', 'last.update@a a']);
     });
   });

@@ -36,7 +36,7 @@ export const loopMutations: readonly Mutation[] = [
     relays: 'interrupted-loops',
   },
   {
-    name: 'half-done-node-forgotten',
+    name: 'half-way-node-forgotten',
     rule: 'A run fails if no loop takes a node that was left half-way.',
     file: 'orchestration/plans/engine/passed-over.ts',
     find: "return laterLoop === undefined ? 'stranded' : 'deferred';",
@@ -44,9 +44,9 @@ export const loopMutations: readonly Mutation[] = [
     relays: 'interrupted-loops',
   },
   {
-    name: 'half-done-node-waits',
+    name: 'half-way-node-waits',
     rule: 'A node that was left half-way goes first.',
-    file: 'orchestration/plans/engine/half-done.ts',
+    file: 'orchestration/plans/engine/half-way.ts',
     find: 'return { first: [...new Set(first)], byNode };',
     replace: 'return { first: first.slice(0, 0), byNode };',
     relays: 'interrupted-loops',

@@ -1,5 +1,6 @@
 /** A node that was left half-way goes first in any loop that selects it. If none does, the run fails and names it. */
 import { describe, expect, test } from 'vitest';
+import { rolledNodes } from '../../../../src/orchestration/plans/index.ts';
 import { loop, planText, Rollout, runOf, started, step, subPlan } from './support.ts';
 
 const nodes = ['a', 'b', 'c'];
@@ -66,7 +67,7 @@ describe.each(['', 'max_failures: 100%', 'catch_errors: true'])(
   },
 );
 
-test('the other half-done nodes are finished before the run fails', () => {
+test('the other half-way nodes are finished before the run fails', () => {
   const first = withLeaders(started(lockstep(role, replicas('concurrency: 2'))));
   first.end('web.drain@a lb');
   first.end('web.drain@b lb');
@@ -203,4 +204,46 @@ test('a node that starts over after its cleanup is stopped again before it is up
   const second = first.resumed();
   second.print('web.version@a a', '2');
   expect(second.finish()).toEqual(['web.stop@a a', 'web.upgrade@a a', 'web.start@a a']);
+});
+
+describe('other runs learn from the result alone that a node is half-way', () => {
+  const limited = (name: string, ...more: readonly string[]): string =>
+    step(name, 'a, b, c', 'concurrency: 1', ...more);
+  const halfWayIn = ({ model, result }: Rollout): readonly string[] => {
+    if (result === undefined) throw new Error('the run has not finished');
+    return [...rolledNodes(model.run, result).halfWay].toSorted();
+  };
+  const health = step('health', 'lb', 'repeat_on_resume: true');
+
+  test.each([
+    ['a loop', loop(), pass('web', 'a')],
+    ['a step with a limit', limited('update'), ['update a']],
+  ])('in %s, also after a resume that did not reach it, until one finishes it', (_, rollout, orders) => {
+    const first = started(lockstep(health, rollout));
+    for (const order of ['health lb', ...orders]) first.end(order);
+    first.cancel();
+    expect(halfWayIn(first)).toEqual(['b']);
+    const second = first.resumed();
+    second.finish('health lb');
+    expect(halfWayIn(second)).toEqual(['b']);
+    const third = second.resumed();
+    third.finish();
+    expect(halfWayIn(third)).toEqual([]);
+  });
+
+  test.each([
+    ['loop', otherLoop('undo', 'when: smoke.failed'), 'undo.update@a a'],
+    ['step', limited('undo', 'when: smoke.failed'), 'undo a'],
+  ])('in a rollback %s, unlike the nodes that it has not reached', (_, undo, failing) => {
+    const run = started(lockstep(limited('update'), step('smoke', 'lb'), undo));
+    run.finish('smoke lb', failing);
+    expect(halfWayIn(run)).toEqual(['a']);
+  });
+
+  test('but not for the nodes that have finished their alternative, or have not begun it', () => {
+    const steps = ['replica', 'leader'].map((name) => limited(name, `when: role.output == ${name}`));
+    const run = withLeaders(started(lockstep(role, ...steps)), 'c');
+    run.finish('replica b');
+    expect(halfWayIn(run)).toEqual(['b']);
+  });
 });
