@@ -105,6 +105,15 @@ test('a waiting node learns why, and nothing is written after it has left', asyn
   expect(await futureAt(turnWaitReasonKey('b', 't'))).toBeUndefined();
 });
 
+test('a node that joins a queue later learns why as soon as the first one did', async () => {
+  await ask('a');
+  for (const node of ['b', 'c', 'd']) {
+    await ask(node);
+    await cluster.time.run(4500);
+    expect(textOf((await futureAt(turnWaitReasonKey(node, 't')))?.value), node).toContain('a has the turn');
+  }
+});
+
 /** Each node has the first turn, and its run waits for the second one with the first one still to be given back. */
 const crossing = async (
   turns: Readonly<Record<string, readonly [has: string, wants: string]>>,

@@ -137,7 +137,19 @@ export class TurnsJob implements Job {
       if (queue.every(hasTurn)) return;
       for (const participant of queue)
         if (!hasTurn(participant)) yield* this.#updateExplanation(participant, queue);
-      yield* sleep(explainEachMs);
+      yield* this.#waitForNewcomer(turn, queue);
+    }
+  }
+
+  /** Waits until the explanations are due again, or a node that is not in `explained` has been waiting for a moment. */
+  *#waitForNewcomer(turn: string, explained: readonly TurnParticipant[]): Coroutine {
+    const newestRevision = explained.reduce((newest, { granted }) => Math.max(newest, granted.revision), 0);
+    const isNewcomer = ({ granted }: TurnParticipant): boolean =>
+      granted.state === 'pending' && granted.revision > newestRevision;
+    for (let waitedMs = 0; waitedMs < explainEachMs; waitedMs += explainAfterMs) {
+      const hasNewcomer = this.#queues.get(turn).some(isNewcomer);
+      yield* sleep(explainAfterMs);
+      if (hasNewcomer) return;
     }
   }
 
