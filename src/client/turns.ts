@@ -57,9 +57,13 @@ export interface Turn {
   giveBack(): Promise<void>;
   /**
    * Keeps the turn after a failure, so that other nodes do not break in the same way. `reason` is visible to other users. With
-   * `untilReboot`, no other program of the node takes the turn over before the machine has rebooted.
+   * `untilReboot`, no other program of the node takes the turn over before the machine has rebooted. With `untilBooted` too, the node's
+   * relay releases the turn once that boot has finished.
    */
-  keep(reason: string, options?: { readonly untilReboot?: boolean }): Promise<void>;
+  keep(
+    reason: string,
+    options?: { readonly untilReboot?: boolean; readonly untilBooted?: boolean },
+  ): Promise<void>;
   /** Call this if the work was never started. It releases the turn, unless `isLeftOver`. */
   leave(): Promise<void>;
 }
@@ -112,10 +116,13 @@ export const takeTurn = async (options: TurnOptions, port: TurnPort): Promise<Tu
       isLeftOver: grant === 'kept',
       giveBack: () => endTurn(driver, program, { kind: 'release' }),
       leave: () => endTurn(driver, program, { kind: 'leave' }),
-      keep: (reason, { untilReboot = false } = {}) => {
+      keep: (reason, { untilReboot = false, untilBooted } = {}) => {
         // To block the node's other programs until the reboot, this one stays the holder (`lingers`), and its processes count as running.
         const ending: TurnEnding = { kind: 'keep', rejection: turnFailure(reason), lingers: untilReboot };
-        const markedProcesses = processes === undefined ? undefined : { ...processes, untilReboot };
+        const markedProcesses =
+          processes === undefined
+            ? undefined
+            : { ...processes, untilReboot, ...(untilReboot && untilBooted && { untilBooted }) };
         return endTurn(driver, { ...program, processes: markedProcesses }, ending);
       },
     };

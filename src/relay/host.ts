@@ -2,13 +2,14 @@
  * Everything that the relay's process uses of its machine: timers, randomness, the disk and other processes. The simulation
  * replaces it, so code that decides anything must use this instead of Node's globals.
  */
-import type { ProcessId, ProcessTable, Shutdowns } from '../orchestration/processes/index.ts';
+import type { Boot, ProcessId, ProcessTable, Shutdowns } from '../orchestration/processes/index.ts';
 import type { Files } from './files.ts';
 import type { Database } from './state-directory.ts';
 import type { Timers } from './timers.ts';
 
 export interface Host extends Timers, ProcessTable {
   readonly files: Files;
+  readonly boot: Boot;
   readonly shutdowns: Shutdowns;
   /** Sixteen hexadecimal digits. */
   randomId(): string;

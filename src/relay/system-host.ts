@@ -1,6 +1,6 @@
 /** The real machine behind `Host`, with the sockets on which the relay serves local programs. */
 import { randomBytes } from 'node:crypto';
-import { processId, systemProcesses, systemShutdowns } from '../orchestration/processes/index.ts';
+import { processId, systemBoot, systemProcesses, systemShutdowns } from '../orchestration/processes/index.ts';
 import { systemFiles } from './files.ts';
 import type { RelayServices } from './http/routes.ts';
 import { LocalServer, type SocketOptions } from './http/server.ts';
@@ -28,6 +28,7 @@ export interface ListeningHost extends Host {
 export const systemHost: ListeningHost = {
   ...systemTimers,
   files: systemFiles,
+  boot: systemBoot(),
   shutdowns: systemShutdowns,
   randomId: () => randomBytes(8).toString('hex'),
   processId,

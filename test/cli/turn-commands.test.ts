@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { SocketError } from '../../src/cli/command/relay-http.ts';
-import { resolveOperation } from '../../src/client/index.ts';
+import { declareOperation, resolveOperation } from '../../src/client/index.ts';
 import { FuturestoreError, type Future, type Operation } from '../../src/protocol/index.ts';
 import {
   turnAtWorkKey,
@@ -19,8 +19,8 @@ const written = {
 };
 
 describe('turn', () => {
-  /** A cluster in which the node gets its turn after it has looked twice why it waits. */
-  const slowly = (why?: string) => {
+  /** A cluster in which the node gets its turn after it has looked a few times why it waits. */
+  const slowly = (why?: string, looksBeforeGrant = 2) => {
     const store = new TurnStore();
     const port = store.port('a');
     let looks = 0;
@@ -30,7 +30,7 @@ describe('turn', () => {
       get: (key: string) => {
         if (!key.endsWith('/why')) return port.get(key);
         looks += 1;
-        if (looks === 2) store.onWait();
+        if (looks === looksBeforeGrant) store.onWait();
         return Promise.resolve(why === undefined ? undefined : future(key, { value: Buffer.from(why) }));
       },
       batch: async (operations: readonly Operation[]) => {
@@ -106,6 +106,26 @@ describe('turn', () => {
     expect([(await runCommand(resume.toSpliced(5, 2), { client })).code, store.keys]).toEqual([0, []]);
   });
 
+  test('without the relay, waits only five minutes for a turn that the relay holds until the boot has finished', async () => {
+    const { client, store } = slowly();
+    const processes = { scope: 'an earlier boot', ids: [], isRelayed: true, untilBooted: true };
+    store.apply([
+      declareOperation(keys.atWork),
+      resolveOperation(keys.granted, ''),
+      resolveOperation(
+        keys.request,
+        writeTurnRequest({ atMost: 1 }, { id: 'a', phase: 'started', processes }),
+      ),
+    ]);
+    expect((await runCommand(['turn', 't', '--if-kept', '--', 'false'], { client })).code).toBe(0);
+    const { code, stderr } = await runCommand(['turn', 't', '--', 'true'], { client, msPerLook: 60_000 });
+    expect([code, stderr.split('\n').at(-2)]).toEqual([
+      exitCodes.rejected,
+      expect.stringMatching(/until the boot has finished, .* 5m .* without --profile$/),
+    ]);
+    expect(store.view.granted.state).toBe('resolved');
+  });
+
   test('holds the turn across a reboot through a relay that refuses the announcement', async () => {
     const bodies: { readonly action: string }[] = [];
     const turn = (body: { readonly action: string }) => {
@@ -168,7 +188,8 @@ describe('turn', () => {
   });
 
   test('does not wait in silence if no server grants turns', async () => {
-    const { stderr } = await runCommand(['turn', 't', '--', 'true'], { client: slowly().client });
+    const { stderr } = await runCommand(['turn', 't', '--', 'true'], { client: slowly(undefined, 6).client });
+    expect(stderr.split('\n')[0]).toBe('futurestore: db1 waits for its turn of t: the request is queued');
     expect(stderr).toMatch(
       /no server has answered the request: if the leader runs an older release, upgrade it/,
     );

@@ -8,7 +8,8 @@ import type { RebootWork } from '../../src/orchestration/plans/index.ts';
 import type { RelayOptions } from '../../src/relay/index.ts';
 import { executeOrder } from '../../src/relay/orders/carry-out.ts';
 import { rebootCommand } from '../../src/relay/orders/reboot.ts';
-import { Node } from './support/orders.ts';
+import { systemHost } from '../../src/relay/system-host.ts';
+import { classOf, Node } from './support/orders.ts';
 import { eventually, Site } from './support/site.ts';
 
 const reboot: RebootWork = { kind: 'reboot', backWithinMs: 600_000 };
@@ -188,6 +189,108 @@ describe('a node that is to restart', () => {
     });
     expect(asked()).toBe('');
   });
+});
+
+describe('under systemd', () => {
+  let systemd: { state: string | undefined; questions: number };
+  const jobs = [
+    { unit: 'multi-user.target', isRunning: false },
+    { unit: 'futurestore-server.service', isRunning: false },
+    { unit: 'chrony-wait.service', isRunning: true },
+  ];
+  const host = {
+    ...systemHost,
+    boot: {
+      unfinishedState: () => ((systemd.questions += 1), Promise.resolve(systemd.state)),
+      jobs: () => Promise.resolve(jobs),
+    },
+    shutdowns: {
+      scheduled: () => '',
+      isStopping: () => ((systemd.questions += 1), Promise.resolve(systemd.state === 'stopping')),
+    },
+  };
+  const askedOften = (): Promise<void> => {
+    systemd.questions = 0;
+    return eventually('the relay polls systemd', () => systemd.questions >= 2);
+  };
+  /** The boot has not finished when this returns. */
+  const rebooted = async (more: Parameters<Node['give']>[1] = {}, awayMs = 0): Promise<string> => {
+    systemd = { state: undefined, questions: 0 };
+    const relay = await site.relay({ ...options(), host });
+    const order = await node.give(reboot, more);
+    await expect.poll(asked).toContain('reboot');
+    await relay.close();
+    await node.reboot(awayMs);
+    systemd.state = 'starting';
+    await site.relay({ ...options(), host });
+    return order;
+  };
+
+  test('a reboot lasts until the boot has finished, also across a restart of the relay', async () => {
+    const order = await rebooted();
+    await askedOften();
+    await site.replaceRelay({ ...options(), host });
+    await askedOften();
+    expect(await stateOf(orderResultKey(order))).toBe('pending');
+    systemd.state = undefined;
+    expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
+  });
+
+  test('a reboot that a check follows does not wait for the boot', async () => {
+    expect(await node.result(await rebooted({ hasCheck: true }))).toMatchObject({ outcome: 'changed' });
+  });
+
+  test('a boot that does not finish fails before the servers end the order, and names its jobs', async () => {
+    expect(await node.result(await rebooted({}, 595_000))).toEqual({
+      outcome: 'timed_out',
+      cause:
+        'the boot did not finish within 10m: systemd is starting; running jobs: chrony-wait.service; waiting jobs: futurestore-server.service, multi-user.target',
+      runs: [],
+    });
+  });
+
+  test('after a cancellation, the next order starts, but one that needs no reboot still waits for that boot', async () => {
+    const order = await rebooted();
+    await askedOften();
+    await site.connect().resolve(orderResultKey(order), { json: { outcome: 'cancelled', runs: [] } });
+    // The exit code by which the script reports that no reboot is required.
+    await site.replaceRelay({ ...options(99), host });
+    const again = await node.give({ ...reboot, message: 'again' });
+    await expect.poll(asked).toContain('again');
+    await askedOften();
+    expect(await stateOf(orderResultKey(again))).toBe('pending');
+    systemd.state = undefined;
+    expect(await node.result(again)).toMatchObject({ outcome: 'unchanged' });
+  });
+
+  test('an order that needs no reboot does not wait for a boot that no order has caused', async () => {
+    systemd = { state: 'starting', questions: 0 };
+    await site.relay({ ...options(99), host });
+    expect(await node.result(await node.give(reboot))).toMatchObject({ outcome: 'unchanged' });
+  });
+
+  test.each(['the relay', 'the order'])(
+    'an order is lost in a shutdown that stops %s first',
+    async (first) => {
+      systemd = { state: undefined, questions: 0 };
+      const relay = await site.relay({ ...node.options, host });
+      const order = await node.give(classOf('waits'));
+      await eventually('Puppet runs', () => node.runs.length > 0);
+      systemd.state = 'stopping';
+      if (first === 'the order') {
+        node.runners.endAll();
+        await askedOften();
+      }
+      await relay.close();
+      await node.reboot(0);
+      systemd.state = 'starting';
+      await site.relay({ ...node.options, host });
+      expect(await node.result(order)).toMatchObject({
+        outcome: 'lost',
+        cause: 'the machine rebooted while the order was running',
+      });
+    },
+  );
 });
 
 describe('with if_required, a machine restarts', () => {

@@ -4,14 +4,18 @@ import { once } from 'node:events';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { readNodeTurn, type Client } from '../../src/client/index.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { readNodeTurn, takeTurn, type Client } from '../../src/client/index.ts';
 import {
   grantTurn,
   holderExitedRejection,
+  holderOf,
   revokeTurn,
   type RequestedTurn,
 } from '../../src/protocol/waiting/index.ts';
+import { LocalProcesses } from '../../src/orchestration/processes/index.ts';
+import { turnGrantedKey, turnPlanKey } from '../../src/protocol/keys/index.ts';
 import { systemHost } from '../../src/relay/system-host.ts';
 import { silentLogger } from '../../src/store/server/index.ts';
 import { eventually, Site, type RunningRelay } from './support/site.ts';
@@ -21,7 +25,9 @@ let relay: RunningRelay;
 let client: Client;
 let warnings: string[];
 let children: ChildProcess[];
-let systemd: { scheduled: string; isStopping: boolean };
+let systemd: { scheduled: string; isStopping: boolean; bootState?: string | undefined };
+/** Added to the relay's monotonic clock. */
+let skippedMs: number;
 
 const start = async (): Promise<void> => {
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
@@ -31,14 +37,19 @@ const start = async (): Promise<void> => {
   };
   relay = await site.replaceRelay({
     logger,
-    host: { ...systemHost, shutdowns },
+    host: {
+      ...systemHost,
+      shutdowns,
+      boot: { unfinishedState: () => Promise.resolve(systemd.bootState), jobs: () => Promise.resolve([]) },
+      monotonicMs: () => performance.now() + skippedMs,
+    },
     limits: { turnHoldersMax: 2 },
   });
   await relay.connected();
 };
 
 beforeEach(async () => {
-  [warnings, children] = [[], []];
+  [warnings, children, skippedMs] = [[], [], 0];
   systemd = { scheduled: '', isStopping: false };
   site = await Site.start();
   client = site.connect();
@@ -201,9 +212,9 @@ test('a turn that ends after a reboot is in use until the next boot', async () =
   await becomes('absent, absent');
 });
 
-const boot = async (): Promise<void> => {
+const boot = async (bootState?: string): Promise<void> => {
   site.machine.bootId += '+';
-  systemd = { scheduled: '', isStopping: false };
+  systemd = { scheduled: '', isStopping: false, bootState };
   await start();
 };
 
@@ -265,6 +276,118 @@ test('neither an earlier scheduled shutdown nor an announcement without a reboot
   await hold('a');
   await post('reboot', 'a');
   expect([await post('release', 'a'), await stored()]).toEqual([{ state: 'done' }, 'absent, absent']);
+});
+
+describe('while the boot has not finished', () => {
+  const heldForBoot = async (): Promise<void> => {
+    await expect.poll(async () => holderOf(await read())?.processes?.untilBooted).toBe(true);
+    expect(await stored()).toBe('resolved, pending');
+  };
+  const rebootInTurn = async (): Promise<void> => {
+    await hold('a');
+    await post('release', 'a', { after_reboot: true });
+    await boot('starting');
+    await heldForBoot();
+  };
+  const finishBoot = (): Promise<void> => {
+    systemd.bootState = undefined;
+    return becomes('absent, absent');
+  };
+
+  // Promise: turns-survive-restarts
+  test('the turn stays in use, also across a restart of the relay that loses its state directory', async () => {
+    await killedInReboot();
+    await boot('starting');
+    await heldForBoot();
+    await relay.close();
+    rmSync(join(site.directory, 'state'), { recursive: true });
+    await start();
+    expect([await post('status'), await stored()]).toEqual([{ state: 'free' }, 'resolved, pending']);
+    await finishBoot();
+  });
+
+  test('programs of the boot work in the turn at once, and none of them releases it', async () => {
+    await rebootInTurn();
+    for (const [holder, ending] of [
+      ['b', 'release'],
+      ['c', 'leave'],
+      ['d', 'release'],
+    ] as const) {
+      expect(await post('status')).toEqual({ state: 'free' });
+      // Polled, because the replaced holder counts towards the limit until it has ended.
+      await expect.poll(() => acquire(holder)).toMatchObject({ state: 'held', grant: 'new' });
+      expect(await post('status')).toEqual({ state: 'busy' });
+      expect(await post(ending, holder)).toEqual({ state: 'queued' });
+      await heldForBoot();
+    }
+    await start();
+    expect(await post('release', 'd')).toEqual({ state: 'queued' });
+    await finishBoot();
+  });
+
+  test('a failure of such a program outlasts the boot', async () => {
+    await rebootInTurn();
+    await acquire('b', { timeout_ms: undefined });
+    await post('keep', 'b', { reason: 'broken' });
+    systemd.bootState = undefined;
+    await start();
+    await post('release', 'a');
+    expect([await post('status'), await stored()]).toEqual([{ state: 'kept' }, 'resolved, TURN_FAILED']);
+  });
+
+  test('a check decides without the boot', async () => {
+    await killedInReboot({ reason: 'check me' });
+    await boot('starting');
+    await expect.poll(() => post('status')).toEqual({ state: 'kept' });
+    expect(await acquire('b', { timeout_ms: undefined })).toMatchObject({ grant: 'kept' });
+    expect([await post('release', 'b'), await stored()]).toEqual([{ state: 'done' }, 'absent, absent']);
+  });
+
+  test('a wait for another turn ends after five minutes, but only while the node holds one for the boot', async () => {
+    await rebootInTurn();
+    const other = (): Promise<unknown> => acquire('b', { turn: 'other' });
+    await other();
+    await expect.poll(() => client.get(turnGrantedKey('web1', 'other'))).toBeDefined();
+    skippedMs = 240_000;
+    expect(await other()).toMatchObject({ state: 'waiting' });
+    skippedMs = 300_000;
+    const message = expect.stringContaining('until whose end web1 holds turn t') as string;
+    await expect.poll(other).toMatchObject({ error: { code: 'CIRCULAR_WAIT', message } });
+    await expect.poll(() => warnings).toEqual(['the boot has not finished, so it releases no turn yet']);
+    skippedMs = 310_000;
+    await finishBoot();
+    expect(await other()).toMatchObject({ state: 'waiting' });
+  });
+
+  test("a plan's turn does not look busy, because its reboot may wait for the program that asks", async () => {
+    await client.resolve(turnPlanKey('web1', 't'), '{}');
+    await boot('starting');
+    expect(await post('status')).toEqual({ state: 'free' });
+    systemd.bootState = undefined;
+    expect(await post('status')).toEqual({ state: 'busy' });
+  });
+
+  test('the relay ends the turn of a command that has rebooted the machine while the relay was down', async () => {
+    await relay.close();
+    const processes = new LocalProcesses(site.machine.bootId).recordOfPids([process.pid]);
+    const taking = takeTurn(
+      { node: 'web1', turn: 't', atMost: 1, processes },
+      {
+        get: (key) => client.get(key),
+        batch: (operations) => client.batch(operations),
+        write: () => Promise.reject(new Error('unused')),
+        settled: (key, leastGeneration) => client.await(key, { leastGeneration }),
+        pause: () => sleep(20),
+      },
+    );
+    await client.batch(grantTurn(await queued()));
+    await (await taking).keep('rebooting', { untilReboot: true, untilBooted: true });
+    await start();
+    expect([await post('status'), await stored()]).toEqual([{ state: 'busy' }, 'resolved, TURN_FAILED']);
+    await boot('starting');
+    await becomes('resolved, pending');
+    await finishBoot();
+  });
 });
 
 test('a waiter learns that an operator has removed its request', async () => {

@@ -142,7 +142,7 @@ export const withClient = async (
  * The relay's socket, if the command is to use a relay. FUTURESTORE_SOCKET takes precedence unless `--profile` is given. Otherwise the
  * profile can name a socket. With a relay, the command needs neither a certificate nor the servers' addresses.
  */
-const relaySocket = async (
+export const relaySocket = async (
   environment: CommandEnvironment,
   options: ClientOptions,
 ): Promise<string | undefined> => {

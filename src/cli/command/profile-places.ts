@@ -8,6 +8,8 @@ export const defaultDirectory = '.futurestore';
 export const profileVariable = 'FUTURESTORE_PROFILE';
 /** Where the packages and the Puppet module put the relay's profile. */
 export const relayProfilePath = '/etc/futurestore/relay.yaml';
+/** Where that relay listens. */
+export const relaySocketPath = '/run/futurestore-relay/relay.sock';
 /** Names the relay's socket for commands about futures. */
 export const socketVariable = 'FUTURESTORE_SOCKET';
 

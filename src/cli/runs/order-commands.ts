@@ -24,7 +24,7 @@ import type {
   Targets,
 } from '../../orchestration/operations/index.ts';
 import { defaultBackWithinMs, isRunId, stepText } from '../../orchestration/plans/index.ts';
-import type { Work, WorkLimits } from '../../orchestration/plans/index.ts';
+import type { Step, Work, WorkLimits } from '../../orchestration/plans/index.ts';
 import {
   clientCommand,
   collectRepeated,
@@ -84,6 +84,7 @@ interface WorkRequest {
   readonly name: string;
   /** Builds the work. If it streams files, input or output, the result is `{ work, end }`, with this machine's end of the stream. */
   readonly workFor: (context: OperationContext, targets: Targets) => Work | Promise<Work | AttachedWork>;
+  readonly check?: Step['check'] | undefined;
   readonly limits: WorkLimits;
   /** Called when it is clear that the nodes accept the work. */
   readonly prepare?: (context: OperationContext) => Promise<void> | void;
@@ -243,9 +244,27 @@ const restart = async (
 interface RebootOptions extends NodeOptions {
   readonly ifRequired?: true;
   readonly backWithin?: string;
+  readonly check?: string;
+  readonly checkTries?: string;
   readonly message?: string;
   readonly noop?: true;
 }
+
+/** As in the patch plan. */
+const defaultCheckTries = 60;
+const checkSleepMs = 5000;
+
+const checkOf = ({ check: command, checkTries }: RebootOptions): Step['check'] | undefined => {
+  if (command === undefined) {
+    if (checkTries !== undefined) throw new UsageError('--check-tries requires --check');
+    return undefined;
+  }
+  // An empty command would succeed at once, and let the next node go down.
+  if (command.trim() === '')
+    throw new UsageError('--check is empty: give a command that fails until the node is healthy');
+  const tries = checkTries === undefined ? defaultCheckTries : wholeNumber('--check-tries', checkTries, 1);
+  return { work: { kind: 'command', command }, tries, trySleepMs: checkSleepMs };
+};
 
 const reboot = async (
   environment: CommandEnvironment,
@@ -267,6 +286,7 @@ const reboot = async (
   await runWork(environment, selectors, options, {
     name: 'reboot',
     workFor: () => work,
+    check: checkOf(options),
     // With these defaults, a mistaken reboot of a whole cluster takes down only one node at a time.
     limits: { concurrency: 1, maxFailures: 0, ...(await limitsOf(options)) },
     noop: noop === true,
@@ -380,6 +400,11 @@ export const addOrderCommands = (program: Command, environment: CommandEnvironme
     .description('reboot nodes one at a time, and wait until each is back')
     .option('--if-required', 'only nodes whose updates require a reboot')
     .option('--back-within <duration>', 'how long a node may take to come back (default: 10m)')
+    .option(
+      '--check <command>',
+      'a node is back when this command succeeds on it (default: when its boot has finished)',
+    )
+    .option('--check-tries <n>', `how often --check is tried, 5 s apart (default: ${defaultCheckTries})`)
     .option('--message <text>', 'a message for logged-in users')
     .option('--noop', 'only report which nodes would reboot')
     .addHelpText(

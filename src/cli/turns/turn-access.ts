@@ -12,13 +12,20 @@ import {
   LocalProcesses,
   ownPidNamespace,
   runningOrders,
+  systemBoot,
   systemProcesses,
 } from '../../orchestration/processes/index.ts';
-import { FuturestoreError, hasErrorCode, limits } from '../../protocol/index.ts';
+import { formatDuration, FuturestoreError, hasErrorCode, limits } from '../../protocol/index.ts';
 import { nodeOfKey, parseTurnKey } from '../../protocol/keys/index.ts';
-import { turnStatus } from '../../protocol/waiting/index.ts';
-import type { TurnRequest } from '../../protocol/waiting/index.ts';
+import {
+  bootTurnWaitMsMax,
+  holderOf,
+  turnExplainedWithinMs,
+  turnStatus,
+} from '../../protocol/waiting/index.ts';
+import type { NodeTurn, TurnRequest } from '../../protocol/waiting/index.ts';
 import type { CommandEnvironment, FuturesClient } from '../command/environment.ts';
+import { socketVariable } from '../command/profile-places.ts';
 
 export interface HeldTurn {
   /** The node had kept the turn from earlier work. */
@@ -62,6 +69,8 @@ export interface TurnContext extends RetryContext {
   readonly request: TurnRequest;
   /** The processes that use the turn. They are recorded, so that others on the node can tell whether the work is still running. */
   readonly pids: readonly number[];
+  /** The node has a relay, which is down now. It can still release the turn after a reboot. */
+  readonly hasStoppedRelay: boolean;
   /** Called with the reason why the node is still waiting. */
   readonly onWaitReason: (why: string) => void;
 }
@@ -225,25 +234,54 @@ const throughStore = (context: TurnContext): TurnAccess => {
       // Orders that are still running although the store shows them as finished. The command may have to wait for them.
       leftoverOrders: () => leftoverOrders(ordersOnNode(), pids, port, systemProcesses),
     };
-    const held = await takeTurn({ ...options, onWait, onTrouble: onTransientError }, port).finally(() =>
-      waitFinished.abort(),
-    );
+    const held = await takeTurn(
+      { ...options, onWait, onTrouble: onTransientError },
+      limitedDuringBoot(context, port),
+    ).finally(() => waitFinished.abort());
     return {
       ...held,
       giveBack: () => held.giveBack().then(() => true),
-      // No relay will release the turn after the reboot.
       announceReboot: () => Promise.resolve(false),
-      untilReboot: (reason) => held.keep(reason, { untilReboot: true }).then(() => false),
+      untilReboot: async (reason, needsCheck) => {
+        const untilBooted = context.hasStoppedRelay && !needsCheck;
+        await held.keep(reason, { untilReboot: true, untilBooted });
+        // It is not certain that the relay will run after the boot.
+        return false;
+      },
     };
   };
   return {
-    status: async () =>
-      turnStatus(
-        await retryTransient(context, () => readNodeTurn(port, context)),
-        localProcesses.isHolderRunning,
-      ),
+    status: async () => {
+      const view = await retryTransient(context, () => readNodeTurn(port, context));
+      if (isHeldForBoot(view)) return 'free';
+      const status = turnStatus(view, localProcesses.isHolderRunning);
+      const isBooting = status === 'busy' && (await systemBoot().unfinishedState()) !== undefined;
+      return isBooting ? turnStatus(view, localProcesses.isHolderRunning, 'free') : status;
+    },
     acquire,
   };
+};
+
+/** Whether the node's relay holds the turn until the boot has finished. */
+const isHeldForBoot = (view: NodeTurn): boolean =>
+  view.atWork?.state === 'pending' && new LocalProcesses().awaitEndOfBoot(holderOf(view)?.processes);
+
+/** Only the relay can let a program work in a turn that it holds for the boot. Without it, the wait must end: it may hold up that boot. */
+const limitedDuringBoot = (context: TurnContext, port: TurnPort): TurnPort => {
+  const { environment, turn } = context;
+  let checkAtMs = environment.now() + bootTurnWaitMsMax;
+  const pauseOrRefuse: TurnPort['pause'] = async (ms, signal) => {
+    await port.pause(ms, signal);
+    // Only the pause behind other work of this node has no signal, apart from that before a retry.
+    if (signal !== undefined || environment.now() < checkAtMs) return;
+    checkAtMs = environment.now() + explainIntervalMs;
+    if (!(await readNodeTurn(port, context).then(isHeldForBoot, () => false))) return;
+    throw new FuturestoreError(
+      'CIRCULAR_WAIT',
+      `the relay holds turn ${turn} until the boot has finished, and this command has waited ${formatDuration(bootTurnWaitMsMax)} for that: run it through the relay, with ${socketVariable} and without --profile`,
+    );
+  };
+  return { ...port, pause: pauseOrRefuse };
 };
 
 /** Reports periodically why the node is still queued, until the wait has finished. */
@@ -252,10 +290,10 @@ const reportWaitReasons = async (
   port: TurnPort,
   waitFinished: AbortSignal,
 ): Promise<void> => {
-  for (;;) {
+  for (let waitedMs = explainIntervalMs; ; waitedMs += explainIntervalMs) {
     await pause(context, explainIntervalMs, waitFinished);
     if (waitFinished.aborted) return;
-    const why = await whyQueued(port, context).catch(() => undefined);
+    const why = await whyQueued(port, context, waitedMs < turnExplainedWithinMs).catch(() => undefined);
     if (waitFinished.aborted) return;
     if (why !== undefined) context.onWaitReason(why);
   }

@@ -13,7 +13,6 @@ import {
   optionalDuration,
   timeoutOf,
   wholeNumber,
-  withFuturesClient,
   writeJson,
 } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
@@ -21,6 +20,7 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { badOption, EndedWith, UsageError } from '../command/exit-codes.ts';
 import { roughDuration, Table, escapeForTerminal } from '../command/output.ts';
 import { withOperations } from '../runs/with-operations.ts';
+import { withTurnClient } from './node-relay.ts';
 import { workInTurn } from './work-in-turn.ts';
 
 interface TurnOptions extends ClientOptions {
@@ -57,8 +57,9 @@ const runTurnCommand = async (
     relayPatienceMs: await durationOption('--relay-patience', options.relayPatience),
     ...(await optionalDuration('timeoutMs', '--timeout', options.timeout)),
   };
-  await withFuturesClient(environment, options, async (client) => {
-    const result = await workInTurn(environment, client, work);
+  const patienceMs = Math.min(work.relayPatienceMs, work.timeoutMs ?? Infinity);
+  await withTurnClient(environment, options, patienceMs, async (client, hasStoppedRelay) => {
+    const result = await workInTurn(environment, client, { ...work, hasStoppedRelay });
     if (options.json === true) await writeJson(environment, { turn: name, ...result });
     if (result.exitCode !== 0) throw new EndedWith(result.exitCode);
   });

@@ -36,6 +36,8 @@ export interface TurnWork {
   readonly ifKept: boolean;
   /** How long to retry while the relay does not respond. */
   readonly relayPatienceMs: number;
+  /** The node has a relay, which is down now. */
+  readonly hasStoppedRelay: boolean;
   readonly output: Output;
 }
 
@@ -133,6 +135,7 @@ export const workInTurn = async (
       // `what` describes the work to people who look at the turn.
       request: { atMost, what: environment.variables['FUTURESTORE_WHAT'] ?? basename(work.command[0] ?? '') },
       pids: command.pids,
+      hasStoppedRelay: work.hasStoppedRelay,
       onWaitReason: (reason) => wait.reportReason(node, reason),
     };
     const held = await acquire(context, work).catch((error: unknown) => wait.fail(error));
@@ -206,6 +209,9 @@ const withAdvice = (error: unknown, turn: string): unknown => {
       'FUTURE_REJECTED',
       `this node was removed from the queue for ${turn}: ${escapeForTerminal(error.rejection.message)}`,
     );
+  // Its message has the remedy, and the usual advice is about futures.
+  if (error instanceof FuturestoreError && error.code === 'CIRCULAR_WAIT')
+    return Object.assign(error, { hasAdvice: true });
   if (!(error instanceof FuturestoreError) || error.code !== 'PERMISSION_DENIED') return error;
   const hint = 'if an older release created this cluster, update its policies with futurestore acl upgrade';
   return new FuturestoreError('PERMISSION_DENIED', `${error.message} (${hint})`);
@@ -266,7 +272,8 @@ const runAndCheck = async (
   );
   const holdUntilBoot = async (): Promise<Omit<TurnResult, 'node'>> => {
     const isReleasedByReboot = await held.untilReboot(reason, needsCheck);
-    const furtherCondition = isReleasedByReboot ? '' : ` and has run: ${resumeCommand}`;
+    const orRelay = work.hasStoppedRelay && !needsCheck ? ' its relay is back, or it' : '';
+    const furtherCondition = isReleasedByReboot ? '' : ` and${orRelay} has run: ${resumeCommand}`;
     print(`this node holds turn ${turn} until it has rebooted${furtherCondition}`);
     return { status: 'rebooting', exitCode: commandExit.exit };
   };

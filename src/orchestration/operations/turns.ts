@@ -46,8 +46,11 @@ const detailOf = (queue: readonly TurnParticipant[], participant: TurnParticipan
   const { request, granted } = participant;
   if (hasTurn(participant)) {
     const { what = '' } = request;
-    const awaitsBoot = holderOf(participant.futures)?.processes?.untilReboot === true;
-    return holderProblem(participant) ?? (awaitsBoot ? `${what} (until it has rebooted)`.trim() : what);
+    const { untilReboot, untilBooted } = holderOf(participant.futures)?.processes ?? {};
+    let until = '';
+    if (untilReboot === true) until = ' (until it has rebooted)';
+    else if (untilBooted === true) until = ' (until its boot has finished: see systemctl list-jobs there)';
+    return holderProblem(participant) ?? (what + until).trim();
   }
   const canSeeEveryKey = (): boolean => true;
   if (granted.state === 'pending') return turnWaitExplanation(queue, participant, canSeeEveryKey);

@@ -17,6 +17,8 @@ export type { ProcessId, ProcessTable, ProcessStat } from './proc.ts';
 export { LocalProcesses } from './turn-processes.ts';
 export { isGoingDown, systemShutdowns } from './shutdowns.ts';
 export type { Shutdowns } from './shutdowns.ts';
+export { describeBoot, systemBoot } from './boot.ts';
+export type { Boot } from './boot.ts';
 export { trackDescendants } from './descendants.ts';
 export type { Descendant } from './descendants.ts';
 export { leftoverOrders, runnerName, runningOrders } from './running-orders.ts';

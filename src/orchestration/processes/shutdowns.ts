@@ -1,14 +1,12 @@
 /** Asks systemd whether the machine is about to go down. That reveals the reboot of a script, which its command line does not show. */
-import { execFile } from 'node:child_process';
-import { existsSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
+import { askSystemd } from './boot.ts';
 
 export interface Shutdowns {
   /** Identifies the shutdown that is scheduled, as by `shutdown -r +1`. Empty if there is none. */
   scheduled(): string;
   isStopping(): Promise<boolean>;
 }
-
-const systemctlTimeoutMs = 5000;
 
 export const systemShutdowns: Shutdowns = {
   scheduled: () => {
@@ -18,14 +16,7 @@ export const systemShutdowns: Shutdowns = {
       return '';
     }
   },
-  isStopping: () =>
-    new Promise((resolve) => {
-      if (!existsSync('/run/systemd/system')) resolve(false);
-      else
-        execFile('systemctl', ['is-system-running'], { timeout: systemctlTimeoutMs }, (_, stdout) =>
-          resolve(stdout.trim() === 'stopping'),
-        );
-    }),
+  isStopping: async () => (await askSystemd(['is-system-running'])) === 'stopping',
 };
 
 /** Whether a shutdown is in progress, or one other than `scheduledBefore` is scheduled. */

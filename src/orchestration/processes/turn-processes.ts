@@ -9,10 +9,12 @@ import { isAlive as isAliveHere, ownBootId, ownPidNamespace, processId } from '.
 import type { ProcessId } from './proc.ts';
 
 export class LocalProcesses {
+  readonly #bootId: string;
   readonly #scope: string;
   readonly #isAlive: (process: ProcessId) => boolean;
 
   constructor(bootId = ownBootId(), isAlive = isAliveHere) {
+    this.#bootId = bootId;
     this.#scope = `${bootId}/${ownPidNamespace()}`;
     this.#isAlive = isAlive;
   }
@@ -28,6 +30,12 @@ export class LocalProcesses {
   /** Whether the processes were recorded in the current boot and PID namespace. */
   areOfThisScope({ scope }: TurnProcesses): boolean {
     return scope === this.#scope;
+  }
+
+  /** Whether the holder's work has succeeded and any reboot has happened, so that its turn lasts only until this boot has finished. */
+  awaitEndOfBoot(processes: TurnProcesses | undefined): boolean {
+    if (processes?.untilBooted !== true) return false;
+    return processes.untilReboot !== true || !processes.scope.startsWith(`${this.#bootId}/`);
   }
 
   /** Whether any of the processes is alive. Undefined (unknown) if they belong to another scope, or if none was recorded. */

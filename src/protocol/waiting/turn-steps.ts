@@ -190,12 +190,27 @@ const reasonKept = (view: NodeTurn): Rejection | undefined => {
 export const mayTakeOver = (view: NodeTurn, { id }: TurnProgram, { kind }: TurnIntent): boolean =>
   (kind === 'queue' || kind === 'start') && holderOf(view)?.id !== id && reasonKept(view) !== undefined;
 
-/** For a program that has not asked for the turn: whether it would find a turn that an earlier one has left. */
-export const turnStatus = (view: NodeTurn, isRunning: IsRunning): 'free' | 'kept' | 'busy' => {
-  if (isBusy(view, isRunning) || isPlanGrant(view.granted)) return 'busy';
+/**
+ * For a program that has not asked for the turn: whether it would find a turn that an earlier one has left. `planStatus` is the answer if
+ * a plan has or wants the turn. During a boot that must be 'free', because the plan's reboot may be waiting for the program that asks.
+ */
+export const turnStatus = (
+  view: NodeTurn,
+  isRunning: IsRunning,
+  planStatus: 'busy' | 'free' = 'busy',
+): 'free' | 'kept' | 'busy' => {
+  if (isBusy(view, isRunning)) return 'busy';
+  if (isPlanGrant(view.granted)) return planStatus;
   if (reasonKept(view) !== undefined) return 'kept';
-  return view.plan === undefined ? 'free' : 'busy';
+  return view.plan === undefined ? 'free' : planStatus;
 };
+
+/**
+ * Lets the program work in a turn whose holder has succeeded, and only waits for the boot to finish. The program starts with this one
+ * write: if it lost its session in an earlier phase, the orchestrator would take the turn back.
+ */
+export const inheritTurn = (view: NodeTurn, program: TurnProgram): TurnStep =>
+  claim(view, program, { phase: 'started', planFailure: holderOf(view)?.planFailure });
 
 /**
  * What `request` records about the holder, besides its identity:
@@ -305,10 +320,11 @@ const confirmHold = (own: HolderView, program: TurnProgram): TurnStep => {
   return { kind: 'held', grant: grantOf(own, holder) };
 };
 
-/** Whether the program has a process, or the flag `untilReboot`, that its stored record lacks. */
+/** Whether the program's stored record lacks one of its processes, or has outdated flags. */
 const hasUnrecordedProcesses = ({ processes }: TurnProgram, { processes: recorded }: TurnHolder): boolean => {
   if (processes === undefined) return false;
   if (processes.untilReboot === true && recorded?.untilReboot !== true) return true;
+  if ((processes.untilBooted === true) !== (recorded?.untilBooted === true)) return true;
   const recordedIds = recorded?.ids ?? [];
   return processes.ids.some((id) => !recordedIds.includes(id));
 };

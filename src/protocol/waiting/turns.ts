@@ -35,6 +35,8 @@ export interface TurnProcesses {
   readonly ids: readonly string[];
   /** The holder counts as running until the machine has rebooted. */
   readonly untilReboot?: boolean;
+  /** The work has succeeded. The node's relay releases the turn when the boot has finished; with `untilReboot`, the next one. */
+  readonly untilBooted?: boolean;
   /** The node's relay watches them, and ends the holder when they have exited. */
   readonly isRelayed?: boolean;
 }
@@ -82,6 +84,15 @@ export const turnReleasedCode = 'TURN_RELEASED';
 /** What the node did in its turn has failed, or the check after it. */
 export const turnFailedCode = 'TURN_FAILED';
 
+/** Until a request is this old, a missing `why` is normal. Leaders usually write it after 2 s, but those of 0.4 can take 30 s. */
+export const turnExplainedWithinMs = 40_000;
+
+/**
+ * How long a program waits for a turn while its node holds one until the boot has finished. The boot may be waiting for that program, and
+ * the other turn's holder for this node, so the wait could last for ever.
+ */
+export const bootTurnWaitMsMax = 5 * 60_000;
+
 /** The maximum number of processes that a holder can list. */
 export const turnProcessesMax = 8;
 
@@ -99,6 +110,7 @@ export const writeTurnRequest = ({ atMost, what, run, step }: TurnRequest, holde
         scope: holder.processes?.scope,
         processes: holder.processes?.ids,
         until_reboot: holder.processes?.untilReboot,
+        until_booted: holder.processes?.untilBooted,
         relayed: holder.processes?.isRelayed,
         earlier_code: holder.earlier?.code,
         earlier_message: holder.earlier?.message,
@@ -158,6 +170,7 @@ const readProcesses = (holder: JsonFields): TurnProcesses | undefined => {
     scope,
     ids: Array.isArray(ids) ? ids.filter((id) => typeof id === 'string') : [],
     ...(holder.get('until_reboot') === true && { untilReboot: true }),
+    ...(holder.get('until_booted') === true && { untilBooted: true }),
     ...(holder.get('relayed') === true && { isRelayed: true }),
   };
 };

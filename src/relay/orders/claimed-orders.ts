@@ -16,7 +16,6 @@ import type {
   ScriptWork,
   TaskWork,
 } from '../../orchestration/plans/index.ts';
-import { formatDuration } from '../../protocol/index.ts';
 import { nodeRunKey } from '../../protocol/keys/index.ts';
 import { until } from '../notifier.ts';
 import { modulePath, NodeTasks } from './node-tasks.ts';
@@ -33,6 +32,7 @@ import { transactionWaitMsMax } from './package-transactions.ts';
 import { runPreparation } from './packages.ts';
 import type { PreparationLimits } from './packages.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
+import { resultAfterReboot, resultWithoutReboot } from './reboot-result.ts';
 import { possiblyStartedResult } from './results.ts';
 import type { OrderSettings } from './settings.ts';
 import { failedResultOf, withShortCause } from './task.ts';
@@ -45,6 +45,7 @@ const pollMs = 100;
 /** How long to wait for a runner that the previous relay process may have launched just before it exited. */
 const runnerStartMs = 5_000;
 const orphanPollMs = 500;
+const shutdownPollMs = 1000;
 
 /** An order that is being prepared. The preparation steps fill in the last three fields. */
 interface Preparation {
@@ -312,18 +313,26 @@ export class ClaimedOrders {
       if (!this.#isWanted(group)) runners.end(directory);
       await this.#pause(exited);
     }
+    // At a shutdown, the runner leaves no result, or mistakes the signal for a cancellation. A real cancellation has settled the order in
+    // the store, and no result from here replaces that.
+    const wasStopped = result === undefined || result.outcome === 'cancelled';
+    if (wasStopped && isSameBoot) await this.#waitOutShutdown(group);
     const hasRunnerDied = result === undefined && isSameBoot;
     // `cleanUp` kills the processes that the runner has left. It returns false if it must spare a package manager's transaction.
     const hasOrphans = hasRunnerDied && !runners.cleanUp(directory);
-    // At a shutdown, the runner leaves no result, or mistakes the signal for a cancellation. For a reboot order, that is success.
-    const wasStoppedByShutdown = !isSameBoot && (result === undefined || result.outcome === 'cancelled');
-    const isRebootOrder = rebootsSinceMs !== undefined;
-    if (isRebootOrder && wasStoppedByShutdown) result = await this.#isBack(rebootsSinceMs);
-    result ??= {
-      outcome: 'lost',
-      cause: causeOfLoss(isSameBoot, this.#relay.directories.log(directory)),
-      runs: [],
-    };
+    if (wasStopped && !isSameBoot) {
+      result =
+        rebootsSinceMs === undefined
+          ? {
+              runs: [],
+              ...result,
+              outcome: 'lost',
+              cause: 'the machine rebooted while the order was running',
+            }
+          : await resultAfterReboot(this.#relay, group, rebootsSinceMs);
+    } else if (rebootsSinceMs !== undefined && result?.outcome === 'unchanged')
+      result = await resultWithoutReboot(this.#relay, group, rebootsSinceMs, result);
+    result ??= { outcome: 'lost', cause: causeOfDeath(this.#relay.directories.log(directory)), runs: [] };
     this.#relay.outputs.end(group.keys(), directory);
     if (hasOrphans) await this.#waitForOrphans(group, directory, result);
     await this.finish(group, { ...result, ...(keepsSent && { keepsSent }) });
@@ -349,13 +358,16 @@ export class ClaimedOrders {
     stopping.throwIfAborted();
   }
 
-  /** The result of a completed reboot. The downtime is measured by the servers' clock, which kept running. */
-  async #isBack(sinceMs: number): Promise<OrderResult> {
-    await this.#relay.connected();
-    const nowMs = await this.#relay.uplink.client.clock({ signal: this.#relay.stopping });
-    const wholeSeconds = Math.max(1, Math.round((nowMs - sinceMs) / 1000));
-    const downtime = formatDuration(wholeSeconds * 1000);
-    return { outcome: 'changed', cause: `rebooted, and back online after ${downtime}`, runs: [] };
+  /**
+   * A shutdown can stop the runner before the relay. This waits for the relay's own end then, so that the next boot reports the order as
+   * it does if the relay goes first.
+   */
+  async #waitOutShutdown(group: OrderGroup): Promise<void> {
+    const { host, stopping } = this.#relay;
+    while (this.#isWanted(group) && (await host.shutdowns.isStopping()))
+      await host.sleep(shutdownPollMs, stopping);
+    // A shutdown also kills the process that asks systemd.
+    stopping.throwIfAborted();
   }
 
   /** Records the result on disk, then reports it to the servers. */
@@ -385,8 +397,7 @@ export class ClaimedOrders {
   }
 }
 
-const causeOfLoss = (isSameBoot: boolean, log: string): string => {
-  if (!isSameBoot) return 'the machine rebooted while the order was running';
+const causeOfDeath = (log: string): string => {
   const logTail = log === '' ? '' : `: ${log.slice(-500)}`;
   return `the process that was executing the order died${logTail}`;
 };

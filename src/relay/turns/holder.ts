@@ -30,7 +30,9 @@ import {
   grantOf,
   holderExitedRejection,
   holderOf,
+  inheritTurn,
   mayTakeOver,
+  turnExplainedWithinMs,
   turnStep,
 } from '../../protocol/waiting/index.ts';
 import type {
@@ -41,12 +43,14 @@ import type {
   TurnIntent,
   TurnOutcome,
   TurnProcesses,
+  TurnProgram,
   TurnRequest,
   TurnStep,
 } from '../../protocol/waiting/index.ts';
 import { Notifier, until } from '../notifier.ts';
 import type { Timers } from '../timers.ts';
 import type { RelayLogger, Uplink } from '../uplink.ts';
+import type { BootWatch } from './boot-watch.ts';
 
 /** What is on disk, so that the next relay process continues. */
 export interface HolderRecord {
@@ -66,6 +70,8 @@ export interface HolderRecord {
   readonly endingAfterBoot?: TurnEnding;
   /** The shutdown that was already scheduled when the work started, and so is not part of it. See `Shutdowns.scheduled`. */
   readonly scheduledBefore?: string | undefined;
+  /** The turn lasts until the boot has finished, and the program has inherited it. Its own success cannot release the turn earlier. */
+  readonly isHeir?: boolean;
 }
 
 export interface HolderDependencies {
@@ -80,6 +86,11 @@ export interface HolderDependencies {
   readonly runningOrders: () => Promise<readonly RunningOrder[]>;
   /** Writes the record to disk, without waiting. */
   readonly persist: (record: HolderRecord) => void;
+  /** Resolves once the records are on disk. */
+  readonly synced: () => Promise<void>;
+  readonly boot: BootWatch;
+  /** Whether the holder that the store names has succeeded, and has the turn only until the boot has finished. */
+  readonly isInheritable: (view: NodeTurn) => boolean;
   /** Whether the holder that the store names is still running. */
   readonly isRunning: IsRunning;
   readonly isOpen: (lease: string) => boolean;
@@ -108,8 +119,6 @@ const pollMs = 1000;
 const heldPollMs = 30_000;
 /** The retry delay after a refusal by the policies, which an administrator may correct. */
 const refusedRetryMs = 60_000;
-/** The orchestrator writes the reason for a wait after two seconds. Until this much time has passed, a missing reason is normal. */
-const explainedWithinMs = 8000;
 /** Limits the process ids in the store, because readers refuse a turn request with over 100 JSON values. The record on disk has all. */
 const storedProcessesMax = 40;
 
@@ -124,6 +133,8 @@ export class Holder {
    * will come, so this holder waits for the boot, but lets the node's next program take over.
    */
   isAwaitingBoot = false;
+  /** When the program first asked for the turn, or this relay process found its record, by the monotonic clock. */
+  readonly startedAtMs: number;
   /** Notifies after each attempt. */
   readonly changed = new Notifier();
   readonly #dependencies: HolderDependencies;
@@ -144,6 +155,7 @@ export class Holder {
   ) {
     this.record = record;
     this.#dependencies = dependencies;
+    this.startedAtMs = dependencies.timers.monotonicMs();
     this.#mayBeStored = isLoaded;
     this.#needsRestoreFromStore = isLoaded;
   }
@@ -155,13 +167,23 @@ export class Holder {
     return this.#requestedAttempt;
   }
 
+  /** The program is done with the turn, which passes to the next node once the boot has finished. */
+  get isAwaitingEndOfBoot(): boolean {
+    if (this.#dependencies.boot.hasFinished) return false;
+    const { kind } = this.#programIntent();
+    if (this.record.isHeir === true) return kind === 'release' || kind === 'leave';
+    return kind === 'release' && !this.#dependencies.processes.areOfThisScope(this.record.processes);
+  }
+
   // ---- the loop ----
 
   /** Resolves when the program is done with the turn, or the relay stops. `onDone` is called before `changed` reports the last attempt. */
   async run(onDone: () => void): Promise<void> {
     // A separate timer, so that tracking continues while an attempt waits for the servers.
     const stopTracking = this.#dependencies.timers.every(pollMs, () => {
-      if (!this.isDone) this.#trackDescendants();
+      if (this.isDone) return;
+      this.#trackDescendants();
+      if (this.isAwaitingEndOfBoot) this.#dependencies.boot.poll();
     });
     await this.#attemptUntilDone(onDone).finally(stopTracking);
   }
@@ -249,9 +271,12 @@ export class Holder {
     try {
       const name = { node: await this.#dependencies.node(), turn };
       const outcome = await advanceTurn(this.#storeWithWriteTracking(), name, (view) => this.#nextStep(view));
-      if (outcome.kind !== 'queued') return { number, outcome };
+      if (outcome.kind !== 'queued') {
+        this.#queuedSinceMs = undefined;
+        return { number, outcome };
+      }
       this.#queuedSinceMs ??= timers.monotonicMs();
-      const isNewInQueue = timers.monotonicMs() - this.#queuedSinceMs < explainedWithinMs;
+      const isNewInQueue = timers.monotonicMs() - this.#queuedSinceMs < turnExplainedWithinMs;
       return { number, outcome, why: await whyQueued(store, name, isNewInQueue) };
     } catch (error) {
       if (!isTransient(error) && !stopping.aborted)
@@ -278,6 +303,8 @@ export class Holder {
   async #nextStep(view: NodeTurn): Promise<TurnStep> {
     const { store, host, processes: localProcesses, isRunning, runningOrders } = this.#dependencies;
     if (this.#needsRestoreFromStore) this.#restoreFromStore(view);
+    if (this.isAwaitingEndOfBoot) await this.#dependencies.boot.check();
+    if (await this.#inherits(view)) return inheritTurn(view, this.#program());
     const pids = localProcesses.idsOf(this.record.processes).map(({ pid }) => pid);
     // The program can take over a turn that the node kept after a failure. It must first wait for leftover orders: those whose
     // processes are still running, although the store already has their result.
@@ -286,8 +313,7 @@ export class Holder {
       : [];
     // Determine the intent again, because the program may have exited during the awaits above.
     const intent = this.#currentIntent();
-    const program = { ...this.record, processes: this.#processesWithOrphans() };
-    const step = turnStep(view, program, intent, isRunning, leftovers);
+    const step = turnStep(view, this.#program(), intent, isRunning, leftovers);
     const lingers = intent.kind === 'keep' && intent.lingers === true;
     const isStillHolder = isGranted(view) && holderOf(view)?.id === this.record.id;
     this.isAwaitingBoot =
@@ -295,6 +321,25 @@ export class Holder {
     if (step.kind === 'held')
       assert(isStillHolder, `${this.record.id} would work in turn ${view.turn} without holding it`);
     return step;
+  }
+
+  /**
+   * Decides and records whether the program inherits the turn. It cannot wait for a turn that lasts until the boot has finished, because
+   * the boot may be waiting for the program.
+   */
+  async #inherits(view: NodeTurn): Promise<boolean> {
+    if (holderOf(view)?.id === this.record.id) return false;
+    const isHeir = this.#currentIntent().kind === 'start' && this.#dependencies.isInheritable(view);
+    if (isHeir || this.record.isHeir === true) this.#updateRecord({ isHeir });
+    if (isHeir) await this.#dependencies.synced();
+    return isHeir;
+  }
+
+  #program(): TurnProgram {
+    const { untilBooted: _, ...processes } = this.#processesWithOrphans();
+    if (!this.isAwaitingEndOfBoot) return { ...this.record, processes };
+    const { untilReboot: __, ...afterReboot } = processes;
+    return { ...this.record, processes: { ...afterReboot, untilBooted: true } };
   }
 
   /**
@@ -317,6 +362,10 @@ export class Holder {
   // ---- the program and its processes ----
 
   #currentIntent(): TurnIntent {
+    return this.isAwaitingEndOfBoot ? { kind: 'hold' } : this.#programIntent();
+  }
+
+  #programIntent(): TurnIntent {
     const { ending, endingAfterBoot, grant, processes } = this.record;
     const hasBooted = !this.#dependencies.processes.areOfThisScope(processes);
     if (ending !== undefined) return processes.untilReboot === true && !hasBooted ? { kind: 'hold' } : ending;

@@ -4,8 +4,9 @@
  * A program only states what it wants; the relay records that on disk and makes the changes in the store. The turn therefore ends as the
  * program requested even if the servers are unreachable or the relay restarts, and it lasts as long as the program's processes.
  *
- * If the work reboots the machine, the turn lasts until the next boot. The relay learns of the reboot in three ways: the program announces
- * it beforehand, in case the shutdown kills it; the program ends its turn with `afterReboot`; or the machine is going down at the release.
+ * If the work reboots the machine, the turn lasts until the next boot has finished. The relay learns of the reboot in three ways: the
+ * program announces it beforehand, in case the shutdown kills it; the program ends its turn with `afterReboot`; or the machine is going down
+ * at the release. A program that asks for the turn during that boot inherits it, because the boot may be waiting for that program.
  *
  * Each program's use of a turn, from its request on, is a `Holder`. It runs a loop that brings the store in line with its record on disk.
  * The methods here change that record, wake the loop, and wait for the result of its next iteration, called an attempt.
@@ -15,10 +16,17 @@ import { withAnySignal } from '../../lib/signals/index.ts';
 import { FutureRejectedError, isTransient, readNodeTurn, turnRetryMs, whyBusy } from '../../client/index.ts';
 import { isGoingDown, LocalProcesses } from '../../orchestration/processes/index.ts';
 import type { ProcessId } from '../../orchestration/processes/index.ts';
-import { FuturestoreError } from '../../protocol/index.ts';
+import { formatDuration, FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { turnAtWorkKey, turnGrantedKey, turnKey, parseTurnKey } from '../../protocol/keys/index.ts';
-import { grantOf, holderOf, readTurnRequest, turnStatus } from '../../protocol/waiting/index.ts';
+import {
+  bootTurnWaitMsMax,
+  grantOf,
+  holderOf,
+  isPlanGrant,
+  readTurnRequest,
+  turnStatus,
+} from '../../protocol/waiting/index.ts';
 import type {
   NodeTurn,
   TurnEnding,
@@ -32,6 +40,7 @@ import type { Host } from '../host.ts';
 import { nodeOf } from '../orders/node-record.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { RelayLogger, Uplink } from '../uplink.ts';
+import { BootWatch } from './boot-watch.ts';
 import { Holder } from './holder.ts';
 import type { Attempt, HolderRecord, HolderDependencies } from './holder.ts';
 
@@ -125,6 +134,9 @@ export class Turns {
       timers: host,
       processes,
       persist: (record) => options.state.put(diskKeyOf(record), record),
+      synced: () => options.state.synced(),
+      boot: new BootWatch(host, options.logger),
+      isInheritable: (view) => this.#isInheritable(view),
       store: { get: (key) => uplink.client.get(key, { signal: stopping }), batch: options.write },
       node: async () => nodeOf(await until([uplink.changed], () => this.#principal(), stopping)),
       // A holder that still has a loop here counts as running even if its program has exited, since that loop will end it.
@@ -166,19 +178,37 @@ export class Turns {
     }
   }
 
-  /** Adds the holder that the store shows for this turn, if it was created through a relay and is unknown here. */
+  /** Adds the holder that the store shows for this turn, if it is unknown here, and was created through a relay or has left its end to one. */
   #adopt(view: NodeTurn): void {
     const holder = holderOf(view);
-    if (holder?.processes?.isRelayed !== true) return;
+    if (holder?.processes === undefined) return;
     const { id, processes, phase } = holder;
+    const hasSucceeded = this.#holderDependencies.processes.awaitEndOfBoot(processes);
+    if (processes.isRelayed !== true && !hasSucceeded) return;
     const record = { turn: view.turn, id, request: readTurnRequest(view.request?.value) };
     if (this.#holders.has(diskKeyOf(record))) return;
-    if (phase === 'started') {
+    if (hasSucceeded) {
+      const finished = { grant: grantOf(view, holder), ending: { kind: 'release' }, isHeir: true } as const;
+      this.#startHolder(
+        { ...record, processes: { ...processes, isRelayed: true }, ...finished },
+        'recovered',
+      );
+    } else if (phase === 'started') {
       this.#startHolder({ ...record, processes, grant: grantOf(view, holder) }, 'recovered');
     } else {
       // The holder was only waiting. Without processes it counts as exited, and leaves the queue. Its program's next request rejoins.
       this.#startHolder({ ...record, processes: this.#asWatchedByRelay([]) }, 'recovered');
     }
+  }
+
+  /** Whether the node has the turn for a holder that has succeeded, and only waits for the boot to finish. */
+  #isInheritable(view: NodeTurn): boolean {
+    const stored = holderOf(view);
+    if (stored?.phase !== 'started' || view.granted?.state !== 'resolved') return false;
+    const { processes } = this.#holderDependencies;
+    const holder = this.#holders.get(diskKeyOf({ turn: view.turn, id: stored.id }));
+    // A holder without a loop has yet to be adopted.
+    return holder === undefined ? processes.awaitEndOfBoot(stored.processes) : holder.isAwaitingEndOfBoot;
   }
 
   /** The stored form of the processes. `isRelayed` marks the holder as one that a relay manages. */
@@ -192,10 +222,11 @@ export class Turns {
     const principal = this.#principal();
     if (principal === undefined) throw new FuturestoreError('UNAVAILABLE', this.#whyOffline());
     const store = { get: (key: string) => uplink.client.get(key, { signal }) };
-    return turnStatus(
-      await readNodeTurn(store, { node: nodeOf(principal), turn }),
-      this.#holderDependencies.isRunning,
-    );
+    const view = await readNodeTurn(store, { node: nodeOf(principal), turn });
+    if (this.#isInheritable(view)) return 'free';
+    const { isRunning, boot } = this.#holderDependencies;
+    if (view.plan !== undefined || isPlanGrant(view.granted)) await boot.check();
+    return turnStatus(view, isRunning, boot.hasFinished ? 'busy' : 'free');
   }
 
   /** Waits up to `timeoutMs` for the turn. The call can be repeated, and the program stays in the queue between two calls. */
@@ -216,6 +247,7 @@ export class Turns {
       const knownGrant = holder.isAwaitingBoot ? undefined : holder.record.grant;
       const grant = knownGrant ?? (await this.#grantWithin(holder, timeoutMs, signal));
       if (grant === undefined) return this.#waitingResponse(holder);
+      if (holder.record.isHeir === true) this.#wakePredecessors(holder);
       signal.throwIfAborted();
       // Save the grant before responding, so that a restarted relay knows that the work may have started.
       const { scheduledBefore = this.#options.host.shutdowns.scheduled() } = holder.record;
@@ -224,6 +256,12 @@ export class Turns {
     } finally {
       holder.waitingRequests -= 1;
     }
+  }
+
+  /** The holder from which `heir` has inherited the turn ends when it next reads the store. */
+  #wakePredecessors(heir: Holder): void {
+    for (const other of this.#holders.values())
+      if (other.record.turn === heir.record.turn && other.isAwaitingEndOfBoot) other.wake();
   }
 
   /** A program that takes over from one that was killed while rebooting must also wait for the shutdown that the latter has scheduled. */
@@ -301,6 +339,7 @@ export class Turns {
         const key = turnGrantedKey(this.#node, holder.record.turn);
         throw new FutureRejectedError(key, outcome.rejection, outcome.generation);
       }
+      if (outcome?.kind === 'queued') this.#refuseIfHoldingUpBoot(holder);
       if (holder.isDone || firstAttemptTimeout.hasPassed) return 'not granted';
       // The program's own timeout does not interrupt the first attempt.
       const isFirstAttemptRunning = attempt === undefined && !this.#isOffline;
@@ -313,6 +352,19 @@ export class Turns {
       timeout.cancel();
       firstAttemptTimeout.cancel();
     }
+  }
+
+  /** Ends a wait that may be a deadlock, such as that of two booting nodes whose programs each want the turn that the other node holds. */
+  #refuseIfHoldingUpBoot({ record: { turn }, startedAtMs }: Holder): void {
+    if (this.#options.host.monotonicMs() - startedAtMs < bootTurnWaitMsMax) return;
+    const held = [...this.#holders.values()].find(
+      (other) => other.record.turn !== turn && other.isAwaitingEndOfBoot,
+    );
+    if (held === undefined) return;
+    throw new FuturestoreError(
+      'CIRCULAR_WAIT',
+      `turn ${turn} was not granted within ${formatDuration(bootTurnWaitMsMax)}, and this wait may hold up the boot, until whose end ${this.#node} holds turn ${held.record.turn}: run the program again after the boot`,
+    );
   }
 
   #waitingResponse({ lastAttempt, record: { turn } }: Holder): Acquired {

@@ -93,6 +93,24 @@ test('reboot restarts one machine after the other, up to one that does not come 
   expect(runs.map((run) => run.ok && run.value.plan.steps[0]?.concurrency)).toEqual([1, 1]);
 });
 
+test('reboot --check takes no node down until the check has succeeded on the previous one', async () => {
+  const nodeRecord = nodeRecordOf({ takes: ['reboot', 'command'] });
+  const asked: string[] = [];
+  const cluster = new FakeCluster({ web1: nodeRecord, web2: nodeRecord }, (node, { work }) => {
+    asked.push(`${node} ${work.kind === 'command' ? work.command : work.kind}`);
+    const isBroken = node === 'web1' && work.kind === 'command';
+    return { outcome: isBroken ? 'failed' : 'changed', cause: 'not ready', runs: [] };
+  });
+  const line = ['reboot', 'web*', '--check', 'is-ready', '--check-tries', '1'];
+  expect((await runCommand(line, { client: cluster.client })).code).toBe(3);
+  expect(asked).toEqual(['web2 is-ready', 'web1 reboot', 'web1 is-ready']);
+  for (const wrong of [
+    ['--check', ' '],
+    ['--check-tries', '3'],
+  ])
+    expect((await runCommand(['reboot', 'web*', ...wrong], { client: cluster.client })).code).toBe(2);
+});
+
 test('rerun repeats the last work of each node', async () => {
   const cluster = new FakeCluster({ web1: web, web2: web });
   await runCommand(['run', 'web*', '--agent', '--tags', 'a,b', '--noop'], { client: cluster.client });

@@ -139,8 +139,13 @@ export class Node {
     {
       windowEndMs,
       callerKey,
+      hasCheck,
       ...order
-    }: Partial<Order> & { readonly windowEndMs?: number; readonly callerKey?: string } = {},
+    }: Partial<Order> & {
+      readonly windowEndMs?: number;
+      readonly callerKey?: string;
+      readonly hasCheck?: true;
+    } = {},
   ): Promise<string> {
     this.#orders += 1;
     const key = orderKey('web1', 'r1', `step.${this.#orders}`);
@@ -154,7 +159,7 @@ export class Node {
     });
     await this.#client.resolve(key, value, {
       ifAbsent: true,
-      contentType: orderContentType(windowEndMs, callerKey),
+      contentType: orderContentType(windowEndMs, callerKey, hasCheck),
     });
     return key;
   }

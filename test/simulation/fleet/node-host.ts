@@ -13,6 +13,7 @@ export interface HostOptions {
   readonly disk: NodeDisk;
   readonly processId: ListeningHost['processId'];
   readonly everyProcess: ListeningHost['everyProcess'];
+  readonly boot: ListeningHost['boot'];
   readonly shutdowns: ListeningHost['shutdowns'];
   /** A batch of records has reached the disk. */
   readonly onWritten: (names: readonly string[]) => void;
@@ -87,6 +88,7 @@ export const hostOf = (options: HostOptions): ListeningHost => {
     randomId: () => Buffer.from(random.bytes(8)).toString('hex'),
     processId,
     everyProcess: options.everyProcess,
+    boot: options.boot,
     shutdowns: options.shutdowns,
     isAlive: ({ pid }) => processId(pid) !== undefined,
     openDatabase: () => Promise.resolve(databaseOf(options)),

@@ -267,6 +267,7 @@ export class FleetNode {
             parent: parent?.life.alive === true ? parent.id.pid : 0,
             session: 0,
           })),
+        boot: { unfinishedState: () => Promise.resolve(undefined), jobs: () => Promise.resolve([]) },
         shutdowns: { scheduled: () => this.scheduledShutdown, isStopping: () => Promise.resolve(false) },
         onWritten: (names) => names.some((name) => name.startsWith('order/')) && this.onOrderRecord(),
         onListening: (served) => {

@@ -196,6 +196,7 @@ export interface WorkRequest extends Pick<LaunchOptions, 'beforeStart' | 'end'> 
   readonly name: string;
   readonly description?: string | undefined;
   readonly work: Work;
+  readonly check?: Step['check'] | undefined;
   readonly limits?: WorkLimits;
   readonly noop?: boolean;
 }
@@ -204,10 +205,10 @@ export interface WorkRequest extends Pick<LaunchOptions, 'beforeStart' | 'end'> 
 export const startWork = (
   context: OperationContext,
   { nodes, known, selectors }: Targets,
-  { name, description, work, limits = {}, noop = false, beforeStart, end }: WorkRequest,
+  { name, description, work, check, limits = {}, noop = false, beforeStart, end }: WorkRequest,
 ): Promise<StartedRun> => {
   const plan = {
-    ...withSelectors(planOfWork(name, work, nodes, limits), selectors),
+    ...withSelectors(planOfWork(name, work, nodes, limits, check), selectors),
     ...(description !== undefined && { description }),
   };
   return launchRun(context, { plan, noop, skip: [] }, { known, beforeStart, end });

@@ -105,11 +105,11 @@ const orderWrites = (
   const encoded = new Map<Order, Uint8Array>();
   const withTurn: RunWrite[] = [];
   const withoutTurn: Operation[] = [];
-  for (const { key, order, windowEndMs, turn } of orders) {
+  for (const { key, order, windowEndMs, turn, hasCheck } of orders) {
     const value = encoded.get(order) ?? writeOrder(order);
     encoded.set(order, value);
-    // The latest start time and the starter's public key go into the content type, because older relays refuse unknown fields.
-    const contentType = orderContentType(windowEndMs, callerKey);
+    // These values go into the content type, because older relays refuse unknown fields.
+    const contentType = orderContentType(windowEndMs, callerKey, hasCheck);
     const operation = resolveTo(key, value, { contentType, preconditions: { ifAbsent: true } });
     if (turn === undefined) {
       withoutTurn.push(operation);

@@ -16,6 +16,8 @@ export interface NewOrder {
   readonly turn?: TurnStart;
   /** The node must not start the work from this cluster time on, even if it has claimed the order in time. */
   readonly windowEndMs?: number;
+  /** Set for a reboot that the step's check follows. The node then does not wait for its boot to finish. */
+  readonly hasCheck?: true;
 }
 
 /** The key and the work of the order that a target needs next. */
@@ -45,6 +47,7 @@ export class OrderBuilder {
     return {
       key: next.key,
       order,
+      ...this.#checkAfter(next),
       ...(windowEndMs !== undefined && { windowEndMs }),
       ...(turn !== undefined && { turn }),
     };
@@ -52,12 +55,20 @@ export class OrderBuilder {
 
   /** A retry, the reboot or the check of a target that has already started. */
   followUpOrder(next: NextOrder): NewOrder {
-    return { key: next.key, order: this.#orderForTarget(next, this.#sharedFollowUpOrders) };
+    return {
+      key: next.key,
+      order: this.#orderForTarget(next, this.#sharedFollowUpOrders),
+      ...this.#checkAfter(next),
+    };
   }
 
   /** A health check of one node, which the step needs before it takes another node down. */
   probeOrder({ key, work, noop }: Probe): NewOrder {
     return { key, order: { ...this.#createOrder(work), noop } };
+  }
+
+  #checkAfter({ work }: NextOrder): Pick<NewOrder, 'hasCheck'> {
+    return work.kind === 'reboot' && this.#step.check !== undefined ? { hasCheck: true } : {};
   }
 
   #orderForTarget(next: NextOrder, sharedOrders: Map<Work, Order>, windowEndMs?: number): Order {

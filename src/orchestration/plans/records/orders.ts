@@ -21,17 +21,25 @@ import { signedStep } from './signed-plans.ts';
 import { work } from './work.ts';
 
 export const recordContentType = 'application/json';
+const checkParameter = '; then=check';
 
 /**
- * An order's content type carries two values which, as fields, would make older relays and servers refuse the order:
+ * An order's content type carries values which, as fields, would make older relays and servers refuse the order:
  * - `windowEndMs`: the cluster time at which the run's maintenance window ends.
  * - `callerKey`: the public key of the client that started the run, which alone may fetch sensitive results.
+ * - `hasCheck`: the order is a reboot, and a check follows, which decides whether the machine is back.
  */
-export const orderContentType = (windowEndMs: number | undefined, callerKey?: string): string => {
-  const type = withCallerKey(recordContentType, callerKey);
+export const orderContentType = (
+  windowEndMs: number | undefined,
+  callerKey?: string,
+  hasCheck = false,
+): string => {
+  const type = withCallerKey(recordContentType + (hasCheck ? checkParameter : ''), callerKey);
   // Older relays find `window-end` only if it is the last parameter.
   return windowEndMs === undefined ? type : `${type}; window-end=${windowEndMs}`;
 };
+
+export const isFollowedByCheck = (contentType: string): boolean => contentType.includes(checkParameter);
 
 export const windowEndOf = (contentType: string): number | undefined => {
   const digits = /; window-end=(\d+)$/.exec(contentType)?.[1];

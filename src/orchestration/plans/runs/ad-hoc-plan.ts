@@ -21,6 +21,7 @@ export const planOfWork = (
   work: Step['work'],
   nodes: readonly string[],
   limits: WorkLimits,
+  check?: Step['check'],
 ): Plan => ({
   name,
   steps: [
@@ -28,6 +29,7 @@ export const planOfWork = (
       name,
       line: 0,
       work,
+      ...(check !== undefined && { check }),
       targets: nodes,
       require: [],
       after: [],

@@ -37,7 +37,7 @@ export const relayMutations: readonly Mutation[] = [
     file: 'relay/orders/claimed-orders.ts',
     find: '    this.#relay.outputs.begin(group.keys(), directory);',
     replace:
-      'if (rebootsSinceMs !== undefined) { runners.end(directory); return void (await this.finish(group, await this.#isBack(rebootsSinceMs))); }',
+      'if (rebootsSinceMs !== undefined) { runners.end(directory); return void (await this.finish(group, await resultAfterReboot(this.#relay, group, rebootsSinceMs))); }',
     relays: true,
   },
   {
