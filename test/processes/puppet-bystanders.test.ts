@@ -207,7 +207,8 @@ describe.skipIf(!hasConcat)('a node that gets the module', () => {
       const { output } = await node.applyWith(
         direct,
         `notify { 'changed': } ~> exec { 'restart': command => "touch $d/restarted", refreshonly => true }
-         futurestore_turn { 'db': guards => Exec['restart'] }`,
+         exec { 'script': command => "touch $d/restarted" }
+         futurestore_turn { 'db': guards => Exec['restart', 'script'] }`,
       ).ended;
       expect(output).toContain('turns work only in the catalog of puppet agent or puppet apply');
       expect(node.read('restarted')).toBeUndefined();

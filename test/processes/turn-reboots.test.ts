@@ -46,6 +46,7 @@ beforeAll(async () => {
   fakeBootId();
   agents = new PuppetAgents(cluster, () => ({ NODE_OPTIONS: `--require ${cluster.path('boot.cjs')}` }));
   await agents.add('db1', 'relay_patience: 1s\n');
+  await agents.add('db2');
   client = await cluster.connect();
 });
 
@@ -82,10 +83,13 @@ const standIn = (name: string, script = ''): string => {
   return cluster.path(name);
 };
 
-describe('futurestore turn', () => {
-  const take = (...line: readonly string[]) =>
-    run(['turn', turn, ...line], { env: { FUTURESTORE_SOCKET: agents.socket('db1') } });
+const takeOn = (node: string, ...line: readonly string[]) =>
+  run(['turn', turn, ...line], { env: { FUTURESTORE_SOCKET: agents.socket(node) } });
+const take = (...line: readonly string[]) => takeOn('db1', ...line);
+const failure = async (): Promise<string | undefined> =>
+  (await readNodeTurn(client, { node: 'db1', turn })).atWork?.rejection?.message;
 
+describe('futurestore turn', () => {
   test('holds the turn until the boot, also for a reboot in a shell line', async () => {
     const { code } = await take('--', 'sh', '-c', `true && ${standIn('shutdown')} -r +1`);
     expect([code, await state()]).toEqual([0, 'held until the boot']);
@@ -158,6 +162,13 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
       'an exec that needs no refresh',
       () => exec('boot', standIn('reboot'), `creates => '${own('log')}'`) + guard("Exec['boot']"),
     ],
+    ['a declared reboot', () => exec('boot', standIn('at')) + guard("Exec['boot']", 'reboot => true')],
+    [
+      'a declared reboot among other execs in a class',
+      () =>
+        `class boots { ${exec('drain', '/bin/true')} ${exec('boot', standIn('at'), `creates => '${own('log')}'`)} }
+        include boots ${guard("[Class['boots'], Exec['drain']]", "reboot => Exec['boot']")}`,
+    ],
   ])('the turn of %s lasts until the boot', async (_, manifest) => {
     const output = await apply(manifest());
     expect([log(), await state()], output).toEqual([expect.stringMatching(/^\w+\n$/), 'held until the boot']);
@@ -173,10 +184,106 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
       reboot { 'not notified': log => '${own('log')}' }
       ${exec('not needed', standIn('reboot'), `${refreshed}, unless => '/bin/true'`)}
       ${exec('skipped', `/bin/true || ${standIn('reboot')}`, refreshed)}
-      ${guard("[Reboot['after', 'dry', 'not notified'], Exec['not needed', 'skipped']]")}`,
+      ${exec('declared', standIn('at'), "onlyif => '/bin/false'")}
+      ${exec('declines', '/bin/false', `${refreshed}, returns => [0, 1]`)}
+      ${guard("[Reboot['after', 'dry', 'not notified'], Exec['not needed', 'skipped']]", "reboot => Exec['declared', 'declines']")}`,
     );
     expect(output).toContain('released the turn');
     expect([log(), await state()], output).toEqual(['', 'free']);
+  });
+
+  test.each([
+    ['true', 'this turn has Exec[drain], Exec[boot]: specify the one that reboots'],
+    ["Exec['boto']", 'Exec[boto] in reboot is not an exec in the catalog'],
+  ])('reboot => %s is refused if it does not tell which exec reboots', async (value, refusal) => {
+    const execs = exec('drain', standIn('drain')) + exec('boot', standIn('at'), '');
+    const output = await apply(execs + guard("Exec['drain', 'boot']", `reboot => ${value}`));
+    expect(output).toContain(refusal);
+    expect([log(), await state()], output).toEqual(['', 'free']);
+  });
+
+  // Promise: puppet-guarded-restarts
+  test('an exec in guards waits for the turn without a refresh, while the run does other work', async () => {
+    await takeOn('db2', '--', 'false');
+    const script = exec('script', standIn('drain-and-boot'), "onlyif => '/bin/true'");
+    const outdated = exec('outdated', standIn('outdated'), `creates => '${own('done')}'`);
+    // Only this unrelated work lets the other node release the turn.
+    const other = exec('other', standIn('other', `touch ${own('done')}`), '');
+    const applied = apply(script + outdated + other + guard("Exec['script', 'outdated']"));
+    await expect.poll(log).toBe('other\n');
+    await expect.poll(async () => (await readNodeTurn(client, { node: 'db1', turn })).granted).toBeDefined();
+    expect(log()).toBe('other\n');
+    await takeOn('db2', '--', 'true');
+    const output = await applied;
+    expect([log(), await state()], output).toEqual(['other\ndrain-and-boot\n', 'free']);
+  });
+
+  // Promise: puppet-guarded-restarts
+  test('an exec in guards does not run without the turn, even if its condition changes, and asks only if it must run', async () => {
+    await takeOn('db2', '--', 'false');
+    const secondTime = `test -e ${own('asked')} || ! touch ${own('asked')}`;
+    const output = await apply(
+      `${exec('late', standIn('late'), `onlyif => '${secondTime}', provider => shell`)}
+      ${exec('idle', standIn('idle'), "onlyif => '/bin/false'")}
+      ${exec('dry', standIn('dry'), 'noop => true')}
+      ${guard("Exec['late', 'idle', 'dry']", "timeout => '1s'")}`,
+    );
+    expect(output).toMatch(/Exec\[late\].*could not acquire turn/);
+    expect(output).not.toMatch(/^Error.*Exec\[(idle|dry)\]/m);
+    expect([log(), await state()], output).toEqual(['', 'free']);
+  });
+
+  test('an exec that has failed without a refresh keeps the turn, and the next run executes it once', async () => {
+    const script = standIn('script', `test -e ${own('repaired')}`);
+    const manifest = exec('script', script, '') + guard("Exec['script']");
+    await apply(manifest);
+    expect([log(), await state()]).toEqual(['script\n', 'kept']);
+    writeFileSync(own('repaired'), '');
+    const output = await apply(manifest);
+    expect([log(), await state()], output).toEqual(['script\nscript\n', 'free']);
+  });
+
+  test.each([
+    ['an operator', () => ''],
+    ['another exec of the turn', () => exec('boot', standIn('shutdown') + ' -r +1')],
+  ])('a boot by %s does not erase an upgrade that has failed before its reboot', async (_, other) => {
+    const upgrade = standIn('upgrade', `test -e ${own('repaired')}`);
+    const refreshed = "provider => shell, refreshonly => true, subscribe => File['kernel']";
+    const manifest =
+      exec('upgrade', `${upgrade} && ${standIn('reboot')}`, refreshed) +
+      other() +
+      guard(other() === '' ? "Exec['upgrade']" : "Exec['upgrade', 'boot']");
+    await apply(manifest);
+    await boot();
+    await expect.poll(failure).toContain('Exec[upgrade] failed');
+    rmSync(own('log'));
+    writeFileSync(own('repaired'), '');
+    const output = await apply(manifest);
+    expect([log(), await state()], output).toEqual(['upgrade\nreboot\n', 'held until the boot']);
+  });
+
+  test.each([
+    [
+      'nothing has notified',
+      () =>
+        `reboot { 'after': log => '${own('log')}' }
+        ${exec('boot', standIn('reboot'), 'refreshonly => true')} ${exec('later', standIn('at'), 'refreshonly => true')}
+        class upgrade { ${exec('upgrade', standIn('upgrade'), 'refreshonly => true')} } include upgrade
+        Class['upgrade'] ~> Reboot['after']
+        ${guard("[Reboot['after'], Exec['boot', 'upgrade']]", "reboot => Exec['later']")}`,
+    ],
+    [
+      'is not needed',
+      () =>
+        exec('boot', standIn('reboot'), "onlyif => '/bin/false', subscribe => File['kernel']") +
+        guard("Exec['boot']"),
+    ],
+  ])('a turn that a script has kept stays kept if it guards only a reboot that %s', async (_, manifest) => {
+    await take('--', 'false');
+    const output = await apply(manifest());
+    expect([log(), await state()], output).toEqual(['', 'kept']);
+    expect(await failure()).toMatch(/^false /);
+    expect(output).toMatch(/^Warning.*still keeps its turn.*--release db1/m);
   });
 
   test('the check runs after the boot, and the reboot is not repeated', async () => {
@@ -195,9 +302,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
       ${guard("[Reboot['after'], Exec['restart']]")}`;
     await apply(manifest + exec('shutdown', 'kill -KILL $PPID', 'provider => shell'));
     await boot();
-    await expect
-      .poll(async () => (await readNodeTurn(client, { node: 'db1', turn })).atWork?.rejection?.message)
-      .toContain('Exec[restart] failed');
+    await expect.poll(failure).toContain('Exec[restart] failed');
     const output = await apply(manifest);
     expect([log(), await state()], output).toEqual(['', 'kept']);
   });

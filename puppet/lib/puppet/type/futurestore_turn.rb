@@ -14,6 +14,7 @@ Puppet::Type.newtype(:futurestore_turn) do
     The Puppet run acquires the turn before any restart of the service, and applies other resources while it waits. It releases the
     turn when the resource in `until` has been applied. If that resource fails, the node keeps the turn. A Puppet run that restarts
     nothing does not acquire the turn. If a `reboot` resource or an `exec` reboots the machine, the turn lasts until it has booted.
+    Declare a reboot by the site's own script, or a delayed one, with `reboot`.
 
     Resources that the turn notifies are also guarded: `File['/etc/mysql/my.cnf'] ~> Futurestore_turn['galera'] ~> Service['mysql']`.
   DOC
@@ -30,7 +31,14 @@ Puppet::Type.newtype(:futurestore_turn) do
 
   newparam(:guards) do
     desc 'The resources that need the turn to refresh, such as `Service[haproxy]`. A class or a defined type means the ' \
-         'services and reboots that it contains.'
+         'services and reboots that it contains. An `Exec` needs the turn whenever its command runs.'
+  end
+
+  newparam(:reboot) do
+    desc 'The execs whose command reboots the machine, at once or later, so that the turn lasts until it has booted. They are guarded, ' \
+         'too. `true` means the only guarded `Exec`.'
+
+    munge { |value| { 'true' => true, 'false' => false }.fetch(value.to_s, value) }
   end
 
   newparam(:at_most) do
@@ -68,22 +76,34 @@ Puppet::Type.newtype(:futurestore_turn) do
                raise(Puppet::Error, "#{ref}: until must be a single resource in the catalog, such as Exec['healthy'], not #{self[:until]}")
   end
 
-  # @return [Array<Puppet::Type>] the resources in `guards`
+  # @return [Array<Puppet::Type>] the resources in `guards` and in `reboot`
   def guarded
-    @guarded ||= [self[:guards]].flatten.compact.flat_map { |reference| guarded_by(reference) }.uniq
+    @guarded ||= reboots | [self[:guards]].flatten.compact.flat_map { |reference| guarded_by(reference) }
+  end
+
+  # @return [Array<Puppet::Type>] the execs that `reboot` names
+  def reboots
+    @reboots ||= ([self[:reboot]].flatten - [nil, true, false]).map do |reference|
+      named = catalog.resource(reference.to_s) if reference.to_s.start_with?('Exec[')
+      named || raise(Puppet::Error, "#{reference} in reboot is not an exec in the catalog: specify true, or one such as Exec['reboot']")
+    end
   end
 
   # A misspelt name would leave the service unguarded, so it stops the run before anything is changed.
   def pre_run_check
     resources = guarded
+    if self[:reboot] && !defined?(PuppetX::Futurestore::Reboots::Declared)
+      raise Puppet::Error, 'reboot needs a newer module futurestore than this Puppet run has loaded with its facts: run the agent again'
+    end
+
     supported = PuppetX::Futurestore::Hooks.guard_refreshes?
     return if supported && catalog.equal?(PuppetX::Futurestore::Run.current&.transaction&.catalog)
 
     reason = supported ? 'work only in the catalog of puppet agent or puppet apply' : "do not work with Puppet #{Puppet.version} on this system"
+    refuse = proc { raise Puppet::Error, "turns #{reason}: use the command futurestore turn" }
     [self, *resources].each do |one|
-      one.define_singleton_method(:refresh) do
-        raise Puppet::Error, "turns #{reason}: use the command futurestore turn"
-      end
+      one.define_singleton_method(:refresh, &refuse)
+      one.property(:returns)&.define_singleton_method(:sync, &refuse) if one.type == :exec
     end
   end
 
@@ -93,7 +113,7 @@ Puppet::Type.newtype(:futurestore_turn) do
   private
 
   def disruptive?(resource)
-    resource.type == :service || PuppetX::Futurestore::Reboots.possible?(resource)
+    resource.type == :service || reboots.include?(resource) || PuppetX::Futurestore::Reboots.possible?(resource)
   end
 
   def guarded_by(reference)

@@ -2,6 +2,7 @@
 
 require 'set'
 require_relative 'late_resource'
+require_relative 'reboots'
 
 module PuppetX
   module Futurestore
@@ -29,6 +30,7 @@ module PuppetX
         @direct = reach(notified) { |one| !plain?(one) } + named + @own
         @work = reach(notified) { |one| one.respond_to?(:refresh) } + @direct
         @first, @last = bounds(resource.check) if resource.check
+        declared_reboots.each { |one| one.extend(Reboots::Declared) }
       end
 
       def name
@@ -42,17 +44,12 @@ module PuppetX
         return if names.empty?
 
         fault = "a turn cannot wait for its #{names.join(' or ')}: read the value with futurestore::lookup instead"
-        names.include?(:guards) ? raise(Puppet::Error, "#{@resource.ref}: #{fault}") : fault
+        (names & %i[guards reboot]).any? ? raise(Puppet::Error, "#{@resource.ref}: #{fault}") : fault
       end
 
-      # @return [String, nil] why the check cannot come after the restart
+      # @return [String, nil] why the turn cannot work as the manifest has it
       def fault
-        return unless @first
-
-        inside = checks.flat_map { |one| bounds(one) }
-        early = (@own + (@targets - inside)).find { |one| after(@first).include?(one) }
-        early && "#{@resource.check.ref} in until starts before #{early.equal?(@resource) ? 'this turn' : early}, so it " \
-                 "cannot check the restart: specify a resource that can be applied afterwards, such as Exec['healthy']"
+        early_check || unclear_reboot
       end
 
       def order_targets
@@ -72,6 +69,11 @@ module PuppetX
         @work.include?(one)
       end
 
+      # Whether the resource is in `guards`.
+      def names?(one)
+        @resource.guarded.include?(one)
+      end
+
       # Whether a refresh of the resource needs the turn.
       def guards?(one)
         covers?(one) && one.respond_to?(:refresh) && !mark?(one)
@@ -85,6 +87,11 @@ module PuppetX
       # @return [Array<Puppet::Type>] the guarded resources that the manifest names, itself or by their class
       def services
         @direct.select { |one| plain?(one) && guards?(one) }
+      end
+
+      # @return [Array<Puppet::Type>] the services whose refresh cannot reboot the machine, not even through what they notify
+      def repeatable
+        services.reject { |one| Reboots.possible?(one) || notifies_reboot?(one) }
       end
 
       # @return [Array<Puppet::Type>] the turn ends when Puppet is past these
@@ -105,6 +112,46 @@ module PuppetX
       end
 
       private
+
+      def early_check
+        return unless @first
+
+        inside = checks.flat_map { |one| bounds(one) }
+        early = (@own + (@targets - inside)).find { |one| after(@first).include?(one) }
+        early && "#{@resource.check.ref} in until starts before #{early.equal?(@resource) ? 'this turn' : early}, so it " \
+                 "cannot check the restart: specify a resource that can be applied afterwards, such as Exec['healthy']"
+      end
+
+      # The type of an older module has no `reboot`.
+      def reboot
+        @resource[:reboot] if @resource.class.validattr?(:reboot)
+      end
+
+      def declared_reboots
+        return [] unless reboot
+
+        reboot == true ? services.select { |one| one.type == :exec } : @resource.reboots
+      end
+
+      # If the wrong exec were taken for the reboot, the turn would wait for a boot that never comes.
+      def unclear_reboot
+        execs = declared_reboots
+        return if reboot != true || execs.one? || (execs.empty? && services.any? { |one| one.type == :reboot })
+
+        "reboot => true needs exactly one guarded exec, but this turn has #{execs.empty? ? 'none' : execs.join(', ')}: " \
+          "specify the one that reboots, as in reboot => Exec['reboot']"
+      end
+
+      # Unlike `reach`, this also leaves the resource's class, and passes other turns. It waits for no awaited command.
+      def notifies_reboot?(resource)
+        found = Set.new
+        coming = [resource]
+        while (one = coming.shift)
+          notified = @graph.adjacent(one, direction: :out, type: :edges).select { |edge| edge.callback == :refresh }.map(&:target)
+          coming.concat(notified.select { |target| target.respond_to?(:refresh) && found.add?(target) })
+        end
+        LateResource.on_read(nil) { found.any? { |target| Reboots.possible?(target) } }
+      end
 
       def after(one)
         @graph.futurestore_reach([one], :out)

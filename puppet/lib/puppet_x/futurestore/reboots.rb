@@ -4,11 +4,14 @@ require_relative 'reboot_command'
 
 module PuppetX
   module Futurestore
-    # Passes each reboot of a Puppet run through `Turns#rebooting`, and reports its outcome: :scheduled, :failed, :killed (perhaps by the
-    # shutdown itself), or :unknown (a command that reboots only sometimes has succeeded).
+    # Passes each command of an exec through `Turns#admit_command`, and each reboot through `Turns#rebooting`. The outcome of a reboot is
+    # :scheduled, :failed, :killed (perhaps by the shutdown itself), or :unknown (a command that reboots only sometimes has succeeded).
     module Reboots
       # The exit statuses after SIGHUP, SIGKILL and SIGTERM: none, or that of a shell.
       KILLED = [nil, 129, 137, 143].freeze
+
+      # Marks an exec that is in the `reboot` of a turn.
+      module Declared; end
 
       # Extends a resource of puppetlabs-reboot. Its refresh arranges for `shutdown -r` to run when Puppet exits.
       module RebootResource
@@ -31,7 +34,10 @@ module PuppetX
 
       module ExecProvider
         def run(command, check = false)
-          reboots = check || Run.current.nil? ? :never : RebootCommand.reboots(command)
+          return super if check || Run.current.nil?
+
+          reboots = Reboots.of_command(resource, command)
+          Run.current.turns.admit_command(resource, reboots: reboots != :never)
           return super if reboots == :never
 
           result = nil
@@ -53,9 +59,14 @@ module PuppetX
         def possible?(resource)
           case resource.type
           when :reboot then !resource.class.validattr?(:when) || resource[:when].to_s != 'pending'
-          when :exec then RebootCommand.reboots(resource[:refresh] || resource[:command]) != :never
+          when :exec then of_command(resource, resource[:refresh] || resource[:command]) != :never
           else false
           end
+        end
+
+        # @return [Symbol] as `RebootCommand.reboots`
+        def of_command(exec, command)
+          exec.is_a?(Declared) ? :always : RebootCommand.reboots(command)
         end
 
         def outcome(exec, reboots, status)

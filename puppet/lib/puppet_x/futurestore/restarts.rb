@@ -73,14 +73,14 @@ module PuppetX
         @run = run
         @due = {}
         @earlier = {}
-        @rebooted = {}
+        @tried = []
       end
 
       # Reads what earlier runs have left.
       def load
         @saved = Restarts.read
-        @rebooted = @saved.select { |_, restart| restart.is_a?(Hash) && restart['boot'] && restart['boot'] != boot_id }
-        @earlier = @saved.reject { |name, _| @rebooted.key?(name) }
+        @tried = @saved.select { |_, restart| restart.is_a?(Hash) && restart.values_at('tried', 'failed').any? }.keys
+        @earlier = @saved.reject { |_, restart| restart.is_a?(Hash) && restart['boot'] && restart['boot'] != boot_id }
         @due = @earlier.dup
       end
 
@@ -133,9 +133,16 @@ module PuppetX
         save
       end
 
-      # Whether the machine has booted since an earlier run called `rebooting`.
-      def rebooted?(target)
-        @rebooted.key?(name_of(target))
+      # The command has failed, perhaps before it got to the reboot, so a boot does not complete it.
+      def reboot_failed(target)
+        name = name_of(target)
+        @due[name] = @due[name].merge('boot' => nil) if @due.key?(name)
+        save
+      end
+
+      # Whether an earlier run has started a restart or a reboot in a turn, and has not seen it succeed.
+      def tried_earlier?(target)
+        @tried.include?(name_of(target))
       end
 
       # Whether a restart was started in a turn, and has not succeeded since.

@@ -40,6 +40,11 @@ module PuppetX
         @status = nil
       end
 
+      # Whether `status` was called, and has returned 'kept'.
+      def found_kept?
+        defined?(@status) && @status == 'kept'
+      end
+
       # Whether the relay may have a request of this run.
       def open?
         @open == true

@@ -10,7 +10,7 @@ module PuppetX
   module Futurestore
     # Manages the turns of a Puppet run. Every refresh passes through `admit`, so a guarded resource is never refreshed without its turns,
     # whatever notified it. A turn ends when Puppet has processed all of its resources and its check, or with the next boot if the
-    # machine is rebooted in it.
+    # machine is rebooted in it. A kept turn never causes a reboot.
     class Turns
       # @param run [Run]
       def initialize(run)
@@ -19,6 +19,8 @@ module PuppetX
         @turns = {}
         @started = Set.new
         @finished = Set.new.compare_by_identity
+        # The execs whose command has started.
+        @executed = Set.new.compare_by_identity
         # Guard => the resources that have rebooted the machine in its turn, or may have.
         @reboots = {}
         # Guard => true if a reboot is certain, false if its command was killed.
@@ -39,7 +41,9 @@ module PuppetX
       # Lets the run do everything else while the resource waits. Each turn is requested only when the needs before it are met.
       # @return [Array<LateNeed>]
       def needs_of(resource)
-        guards = around(resource).empty? || @run.skipped?(resource) ? [] : wanted_by(resource)
+        return [] if around(resource).empty? || @run.skipped?(resource)
+
+        guards = command_due?(resource) ? around(resource) : wanted_by(resource)
         guards.any? { |guard| refusal(guard) } ? [] : guards.map { |guard| LateNeed.of(@turns[guard]) }
       end
 
@@ -59,11 +63,16 @@ module PuppetX
         Reboots.watch(resource) if @turns.any?
       end
 
-      # Called around the action with which a resource may reboot the machine. An exec needs its turns for that even without a refresh.
+      # Called just before an exec runs its command, which it may do without a refresh.
+      # @raise [Failure] if the node does not get a turn that the exec needs
+      def admit_command(exec, reboots:)
+        Run.noting(exec) { enter(around(exec), running: exec) } if reboots || named?(exec)
+        @executed << exec
+      end
+
+      # Called around the action with which an admitted resource may reboot the machine.
       # @yieldreturn [Symbol] what `Reboots` has made of the action
-      # @raise [Failure] if the node does not get a turn that the resource needs
       def rebooting(resource)
-        enter(around(resource))
         guards = @started.select { |guard| @turns[guard].held? }
         guards.each { |guard| @turns[guard].announce_reboot(reason_after_boot(guard, resource)) }
         @run.restarts.rebooting(resource) if guards.any?
@@ -75,6 +84,7 @@ module PuppetX
         ensure
           # Without an outcome, a signal is ending the run.
           guards.each { |guard| note_reboot(guard, resource, outcome || :killed) }
+          @run.restarts.reboot_failed(resource) if guards.any? && outcome == :failed
         end
       end
 
@@ -93,6 +103,7 @@ module PuppetX
 
       def end
         @turns.each { |guard, turn| finish(guard) if turn.open? }
+        (@turns.keys - @started.to_a).each { |guard| advise(guard) if @turns[guard].found_kept? && !resumable?(guard) }
       end
 
       # @return [Array<Guard>] those that cover the resource
@@ -120,13 +131,27 @@ module PuppetX
 
       private
 
+      def named?(resource)
+        @turns.keys.any? { |guard| guard.names?(resource) }
+      end
+
+      # Whether an exec is going to run its command without a refresh. Its conditions are evaluated early, so that the run can do other
+      # work while it waits. Puppet evaluates them again in the turn. If this misses a command, `admit_command` waits on the spot.
+      def command_due?(resource)
+        return false if resource.type != :exec || resource.noop? || LateResource.of(resource)
+
+        (named?(resource) || Reboots.possible?(resource)) && resource.check_all_attributes
+      rescue StandardError
+        false
+      end
+
       # A turn that the node has kept is resumed by the first of its resources.
       def wanted_by(resource)
         guards = @turns.keys.select { |guard| guard.guards?(resource) }.partition { |guard| !guard.resource.equal?(resource) }.flatten
         return [] if guards.empty? || resource.noop?
         return guards if (notified?(resource) || @run.restarts.deliverable?(resource)) && !stopped?(resource)
 
-        guards.select { |guard| !@started.include?(guard) && kept?(guard) && !refusal(guard) }
+        guards.select { |guard| !@started.include?(guard) && kept?(guard) && !refusal(guard) && resumable?(guard) }
       end
 
       def notified?(resource)
@@ -159,11 +184,12 @@ module PuppetX
         name if name && (@run.restarts.left?(guard.resource) || kept?(guard))
       end
 
+      # @param running [Puppet::Type, nil] an exec that is about to run its command, and so needs no refresh for a kept turn
       # @return [Array<Guard>] those whose turn has started now
-      def enter(guards)
+      def enter(guards, running: nil)
         guards.each { |guard| refusal(guard)&.then { |problem| raise Failure.new(problem, code: 'INVALID_ARGUMENT') } }
         guards.each { |guard| take(guard) }
-        guards.select { |guard| @started.add?(guard) }.each { |guard| start(guard) }
+        guards.select { |guard| @started.add?(guard) }.each { |guard| start(guard, running) }
       end
 
       def take(guard)
@@ -173,29 +199,44 @@ module PuppetX
         raise
       end
 
-      def start(guard)
+      def start(guard, running)
         guard.resource.notice("acquired the turn")
         coming = guard.probes
         # The check belongs to the restart, so --tags does not separate them.
         coming.each { |probe| probe.tag(*@run.transaction.tags) }
         if @turns[guard].grant == 'kept'
           guard.resource.notice('the turn was still held from an earlier Puppet run')
-          coming = proofs_to_repeat(guard)
+          coming = proofs_to_repeat(guard) - [running]
         end
         coming.each { |one| @run.restarts.notify(guard.resource, one) unless @finished.include?(one) }
       end
 
-      # Without a check, only a restart can show that the node is healthy again. A reboot is the last resort, or a node with a lasting
-      # failure would reboot in every Puppet run.
+      # Without a check, only a restart can show that the node is healthy again.
       def proofs_to_repeat(guard)
-        reboots, others = (guard.resource.check ? guard.probes : guard.services).partition { |one| Reboots.possible?(one) }
-        return others if guard.resource.check
+        guard.resource.check ? guard.probes.reject { |one| Reboots.possible?(one) } : guard.repeatable
+      end
 
-        others.any? || reboots.any? { |one| @run.restarts.rebooted?(one) } ? others : reboots
+      # Whether this run has a way to finish a kept turn: a check, a restart to repeat, or the work that an earlier run has started.
+      def resumable?(guard)
+        guard.resource.check || guard.services.empty? || guard.repeatable.any? ||
+          guard.services.any? { |one| @run.restarts.tried_earlier?(one) }
+      end
+
+      # Whether nothing shows that the node has recovered from the failure for which it kept the turn.
+      def unproven?(guard)
+        @turns[guard].grant == 'kept' && !resumable?(guard) &&
+          guard.services.none? { |one| one.type == :exec ? @executed.include?(one) : touched?(one) }
+      end
+
+      def advise(guard)
+        guard.resource.warning('this node still keeps its turn from earlier work. Without until, Puppet could check the node only by a ' \
+                               "reboot, which nothing has asked for. See what failed with `futurestore turns #{guard.name}`, and repair " \
+                               'it. Then run that work again, or release the turn with ' \
+                               "`futurestore turns #{guard.name} --release #{Puppet[:certname]} --reason TEXT`")
       end
 
       def note_reboot(guard, resource, outcome)
-        @reboots[guard] = @reboots.fetch(guard, []) | [resource]
+        @reboots[guard] = @reboots.fetch(guard, []) | (outcome == :failed ? [] : [resource])
         @going_down[guard] ||= outcome == :scheduled if %i[scheduled killed].include?(outcome)
       end
 
@@ -235,9 +276,16 @@ module PuppetX
       end
 
       def release(guard, turn)
+        return leave_kept(guard, turn) if unproven?(guard)
         return hold_until_boot(guard, turn) unless turn.close('release')
 
         guard.resource.notice(turn.grant == 'shared' ? 'returned the turn to the plan that holds it' : 'released the turn')
+      end
+
+      # The reason for which the node has kept the turn stays as it is.
+      def leave_kept(guard, turn)
+        turn.close('leave')
+        advise(guard)
       end
 
       def hold_until_boot(guard, turn)
