@@ -98,6 +98,12 @@ function warnOnce(name: string, message: string): void {
 const conditions = ['ifRevision', 'ifGeneration', 'ifAbsent'];
 const warnedConditions = new Set<string>();
 
+/** For tests, which share a process. */
+export function forgetWarnings(): void {
+  warned.clear();
+  warnedConditions.clear();
+}
+
 /** Such as the `generation` of a lost claim. It is not refused, because programs also pass on optional conditions. */
 function warnOfUndefinedCondition(name: string, given: Record<string, unknown>, owner: string): void {
   if (!conditions.includes(name) || warnedConditions.has(name)) return;

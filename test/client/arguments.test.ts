@@ -2,7 +2,8 @@
 import process from 'node:process';
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
-import { beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { forgetWarnings } from '../../src/client/argument-checks.ts';
 import * as library from '../../src/client/index.ts';
 import { BatchBuilder, Client, FuturestoreError, resolveOperation } from '../../src/client/index.ts';
 import { sealsWith } from '../../src/client/seal-files.ts';
@@ -18,6 +19,10 @@ beforeAll(async () => {
   const { cert, key } = await issue(ca, { cn: 'web1', client: true });
   credentials = { ca: ca.cert, cert, key };
 });
+
+// The client warns once of each name, and of 100 names at most. Random options would silence it for later tests, also of other files.
+beforeEach(forgetWarnings);
+afterAll(forgetWarnings);
 
 const nothing = (): void => undefined;
 const bytes = Buffer.from('{}');
@@ -504,6 +509,12 @@ describe('an option', () => {
       expect.stringContaining('option colour: the options of declare are ifRevision,'),
       expect.stringContaining('option name'),
     ]);
+  });
+
+  test('that is data causes 100 warnings at most', async () => {
+    const warnings = spyOnWarnings();
+    await onClient('get', 'k', Object.fromEntries(Array.from({ length: 150 }, (_, at) => [`web${at}`, 1])));
+    expect(warnings()).toHaveLength(100);
   });
 
   test('that is also set in the right spelling takes effect', async () => {
