@@ -26,6 +26,14 @@ const linksOf = (text: string): string[] =>
 const sourcesIn = (text: string): string[] =>
   [...proseOf(text).matchAll(/`([\w./-]+\.(?:ts|mjs|rb))`/g)].map(([, name = '']) => name);
 
+const anchorsByPage = new Map<string, ReadonlySet<string>>();
+
+const anchorsOfPage = (path: string): ReadonlySet<string> => {
+  const anchors = anchorsByPage.get(path) ?? anchorsOf(readFileSync(path, 'utf8'));
+  anchorsByPage.set(path, anchors);
+  return anchors;
+};
+
 /** `text` is of the page at `path`; undefined: the link leads somewhere. */
 const problemOf = (path: string, text: string, link: string): string | undefined => {
   const [file = '', anchor] = link.split('#', 2);
@@ -33,7 +41,7 @@ const problemOf = (path: string, text: string, link: string): string | undefined
   if (target !== path && !existsSync(target)) return `${link}: there is no ${relative(root, target)}`;
   if (anchor === undefined) return undefined;
   if (target !== path && statSync(target).isDirectory()) return `${link}: a directory has no headings`;
-  const anchors = anchorsOf(target === path ? text : readFileSync(target, 'utf8'));
+  const anchors = target === path ? anchorsOf(text) : anchorsOfPage(target);
   return anchors.has(anchor) ? undefined : `${link}: ${relative(root, target)} has no such heading`;
 };
 
@@ -56,9 +64,11 @@ describe('the pages in Markdown', () => {
   });
 
   test('link only to what the package has, if they are in it', () => {
-    const packed = npmFiles({ root, version: '1.2.3', modifiedSeconds: 0 });
-    const isPacked = (path: string): boolean =>
-      packed.some((file) => `${file.path}/`.startsWith(`${relative(root, path)}/`));
+    const packed = npmFiles({ root, version: '1.2.3', modifiedSeconds: 0 }).map(({ path }) => `${path}/`);
+    const isPacked = (path: string): boolean => {
+      const start = `${relative(root, path)}/`;
+      return packed.some((file) => file.startsWith(start));
+    };
     const missing = pages.filter(isPacked).flatMap((path) =>
       linksOf(readFileSync(path, 'utf8'))
         .map((link) => join(dirname(path), link.replace(/#.*$/, '')))

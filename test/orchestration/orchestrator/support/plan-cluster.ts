@@ -97,6 +97,7 @@ export class PlanCluster {
   async lose(awayMs: number): Promise<void> {
     const { ids, time } = this.servers;
     for (const id of ids) this.servers.crash(id);
+    time.dropTimers();
     await time.run(awayMs);
     for (const id of ids) await this.#restart(id);
     await this.#reconnect();

@@ -94,6 +94,11 @@ export class VirtualTime {
     else this.after(clock.stoppedUntilMs - this.#nowMs, () => this.takeUp(clock, work));
   }
 
+  /** For when all processes have crashed. Otherwise their timers keep firing, without an effect but at full cost. */
+  dropTimers(): void {
+    this.#queue = [];
+  }
+
   /** Runs everything that is due within the next `durationMs`. */
   async run(durationMs: number): Promise<void> {
     const untilMs = this.#nowMs + durationMs;
