@@ -4,6 +4,7 @@ import process from 'node:process';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { shortOrLong } from './test/support/length.ts';
+import { execArgv, external, plainExports } from './test/support/module-runner.mjs';
 import { ProgressReporter } from './test/support/progress-reporter.ts';
 import { slowFiles } from './test/support/slow-files.ts';
 
@@ -33,8 +34,8 @@ const expect = { poll: { timeout: 50_000 } };
 /** Compiling the sources takes longer than most test files, so later runs reuse the result. */
 const experimental = { fsModuleCache: true };
 
-/** Node.js loads the bundle itself, as it does for users. */
-const server = { deps: { external: [/\/build\/shipped\//] } };
+const server = { deps: { external } };
+const plugins = [plainExports];
 
 /** One more than there are processors, since tests of the relay wait for real timers and processes. */
 const workers = availableParallelism() + 1;
@@ -48,7 +49,8 @@ const ofModules = {
   expect,
   experimental,
   server,
-  setupFiles: [watchdog, knownOptions, 'test/support/seeded-properties.ts'],
+  execArgv,
+  setupFiles: [watchdog, knownOptions, 'test/support/seeded-properties.ts', 'test/support/cpu-time.ts'],
   // The files of a worker share its modules: loading these again for each file took as long as the tests.
   isolate: false,
   restoreMocks: true,
@@ -83,6 +85,7 @@ export default defineConfig({
     },
     projects: [
       {
+        plugins,
         test: {
           ...ofModules,
           name: 'modules',
@@ -90,7 +93,7 @@ export default defineConfig({
           exclude: ['test/story.test.ts', 'test/processes/**', 'test/measured/**', ...slowFiles],
         },
       },
-      { test: { ...ofModules, name: 'slow', include: [...slowFiles] } },
+      { plugins, test: { ...ofModules, name: 'slow', include: [...slowFiles] } },
       {
         test: {
           ...hung.processes,

@@ -4,6 +4,7 @@ import { availableParallelism } from 'node:os';
 import { relative } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { startVitest } from 'vitest/node';
+import { execArgv, external, plainExports } from '../test/support/module-runner.mjs';
 import { filesIn, read, root } from './files.mjs';
 
 /** What runs by default. A file belongs to the first area that contains it. */
@@ -51,24 +52,31 @@ const files = (program.args.length === 0 ? defaultPaths : program.args).flatMap(
 });
 
 console.log(`Files with properties: ${new Set(files).size}, with ${settings}`);
-const vitest = await startVitest('test', [], {
-  config: false,
-  root,
-  watch: false,
-  include: files,
-  env: { SEED: String(seed), ...(cases !== undefined && { CASES: String(cases) }) },
-  setupFiles: ['test/support/seeded-properties.ts', 'test/support/chosen-cases.ts'],
-  // Inlined, so that its calls of fast-check are replaced too.
-  server: { deps: { inline: ['@fast-check/vitest'], external: [/\/build\/shipped\//] } },
-  isolate: false,
-  // Vitest's default would leave one of two processors idle.
-  maxWorkers: availableParallelism(),
-  restoreMocks: true,
-  // The number of cases has no limit, so neither has their time.
-  testTimeout: 0,
-  hookTimeout: 0,
-  expect: { poll: { timeout: 50_000 } },
-});
+const vitest = await startVitest(
+  'test',
+  [],
+  {
+    config: false,
+    root,
+    watch: false,
+    include: files,
+    env: { SEED: String(seed), ...(cases !== undefined && { CASES: String(cases) }) },
+    setupFiles: ['test/support/seeded-properties.ts', 'test/support/chosen-cases.ts'],
+    // Inlined, so that its calls of fast-check are replaced too.
+    server: { deps: { inline: ['@fast-check/vitest'], external } },
+    execArgv,
+    experimental: { fsModuleCache: true },
+    isolate: false,
+    // Vitest's default would leave one of two processors idle.
+    maxWorkers: availableParallelism(),
+    restoreMocks: true,
+    // The number of cases has no limit, so neither has their time.
+    testTimeout: 0,
+    hookTimeout: 0,
+    expect: { poll: { timeout: 50_000 } },
+  },
+  { plugins: [plainExports] },
+);
 const modules = vitest.state.getTestModules();
 const failed = modules.filter((module) => !module.ok());
 await vitest.close();

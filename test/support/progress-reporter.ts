@@ -1,5 +1,11 @@
-/** Prints a line for each tenth of the test files, and why tests are skipped. Vitest's `minimal` reporter adds failures and the summary. */
-import type { Reporter, TestSpecification } from 'vitest/node';
+/**
+ * Prints a line for each tenth of the test files, why tests are skipped, and the costliest files. Vitest's `minimal` reporter adds
+ * failures and the summary.
+ */
+import type { Reporter, TestModule, TestSpecification } from 'vitest/node';
+
+const costlySeconds = 3;
+const costliestFilesMax = 20;
 
 export class ProgressReporter implements Reporter {
   #files = 0;
@@ -19,5 +25,16 @@ export class ProgressReporter implements Reporter {
     if (this.#finished % Math.ceil(this.#files / 10) !== 0) return;
     const seconds = Math.round((performance.now() - this.#startedAtMs) / 1000);
     console.log(`${this.#finished} of ${this.#files} files after ${seconds} s`);
+  }
+
+  onTestRunEnd(modules: readonly TestModule[]): void {
+    const costs = modules
+      .map((module) => ({ file: module.relativeModuleId, seconds: module.meta().cpuSeconds ?? 0 }))
+      .filter(({ seconds }) => seconds > costlySeconds)
+      .toSorted((one, other) => other.seconds - one.seconds);
+    if (costs.length === 0 || modules.length <= costliestFilesMax) return;
+    console.log('The files with the most CPU time:');
+    for (const { file, seconds } of costs.slice(0, costliestFilesMax))
+      console.log(`${seconds.toFixed(1).padStart(6)} s  ${file}`);
   }
 }

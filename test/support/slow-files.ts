@@ -21,7 +21,7 @@ export const slowFiles: readonly string[] = [
   'orchestration/api-reference',
   'orchestration/nets/{check,random}',
   'orchestration/orchestrator/{approvals,gone-nodes,plan-runs,plan-turns,plans,published-plans,schedules,turns}',
-  'orchestration/plans/check/{agreement,soundness}',
+  'orchestration/plans/check/{agreement,failure-effects,soundness}',
   'orchestration/plans/drawing/plan-net',
   'orchestration/plans/engine/runs',
   'orchestration/plans/language/{shell-line,sub-plans}',
