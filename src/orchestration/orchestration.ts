@@ -193,9 +193,9 @@ export class Orchestration {
   /** The nodes and steps that `startPublished` would use now. Starts nothing. */
   previewPublished(
     plan: string,
-    { parameters }: Pick<RequestOptions, 'parameters'> = {},
+    { parameters, noop }: Pick<RequestOptions, 'parameters' | 'noop'> = {},
   ): Promise<RunPreview> {
-    return previewPublished(this.#context, { plan, parameters });
+    return previewPublished(this.#context, { plan, parameters, noop });
   }
 
   /** Asks the servers to run a published plan. Resolves when they have stored the run. */
@@ -263,10 +263,12 @@ export class Orchestration {
     {
       windowMs,
       idempotencyKey,
+      beside,
       confirm,
-    }: Confirmation & Pick<RequestOptions, 'windowMs' | 'idempotencyKey'> = {},
+    }: Confirmation & Pick<RequestOptions, 'windowMs' | 'idempotencyKey'> & Pick<StartRequest, 'beside'> = {},
   ): Promise<RunAddress> {
     const started = await resumeRun(this.#context, await this.#find(run), {
+      beside,
       windowMs,
       idempotencyKey,
       confirm: ({ remainingSteps, startedBy }) => confirm?.(previewOf(remainingSteps, startedBy)),

@@ -45,6 +45,7 @@ const publishing = {
   options: optionsOf<PublishRequest>({
     fixed: parameters,
     nodes: optional(is.arrayOf(string)),
+    beside: trueOrFalse,
     commit: nullable(string),
     prune: trueOrFalse,
     force: flag,
@@ -69,6 +70,7 @@ export const orchestrationSignatures = {
     options: optionsOf<StartRequest>({
       parameters,
       noop: trueOrFalse,
+      beside: trueOrFalse,
       from: optionalString,
       skip: optional(is.arrayOf(string)),
       windowMs: optionalNumber,
@@ -93,7 +95,7 @@ export const orchestrationSignatures = {
   approve: { run, options: optionalOptions({ step: optionalString, question: optionalNumber }) },
   refuse: { run, options: optionalOptions({ step: optionalString, reason: optionalString }) },
   cancel: { run, options: optionalOptions({ reason: nullable(string) }) },
-  resume: { run, options: optionalOptions({ ...repeatable, confirm }) },
+  resume: { run, options: optionalOptions({ ...repeatable, beside: trueOrFalse, confirm }) },
   rerun: { selectors: stringOrStrings, options: confirmation },
   startRerunWait: {
     options: is.options({
@@ -110,6 +112,7 @@ export const orchestrationSignatures = {
       name: string,
       plan: string,
       published: trueOrFalse,
+      beside: trueOrFalse,
       parameters,
       begins,
       zone: string,

@@ -4,7 +4,7 @@ import { notificationOfEvent } from '../../src/console/notifications/run-events.
 import { planSymptoms } from '../../src/dashboard/server/incidents/plan-symptoms.ts';
 import { archivedRunView } from '../../src/dashboard/server/views/archived-run.ts';
 import type { LazySnapshot } from '../../src/dashboard/server/views/lazy-snapshot.ts';
-import { planRunView } from '../../src/dashboard/server/views/plans.ts';
+import { planRunsView, planRunView } from '../../src/dashboard/server/views/plans.ts';
 import { heldProducers } from '../../src/orchestration/operations/waits/held-producers.ts';
 import { IndexedRun } from '../../src/orchestration/orchestrator/runs/run-index.ts';
 import {
@@ -70,6 +70,22 @@ describe("a loop on the run's page", () => {
     const wait = stored(questionKey('main', 'r1', 'web'), Buffer.from('{"waitsForRun":"r0"}'));
     facts.addPlanPart({ ...wait, producer: orchestratorName });
     expect(JSON.stringify(planRunView(snapshotOf(facts, allRights), topic))).toContain('waiting for run r0,');
+  });
+
+  test('shows a queued run as waiting, also in the list', () => {
+    const facts = new FakeFacts();
+    const { run } = rolloutOver(2, 'concurrency: 1', drain, update).model;
+    facts.addPlanPart(stored(planRunKey('main', 'r1'), writePlanRun(run)));
+    const place = stored(
+      questionKey('main', 'r1', 'web'),
+      Buffer.from('{"state":"waiting","waitsForRun":"r0"}'),
+    );
+    facts.addPlanPart({ ...place, producer: orchestratorName });
+    const snapshot = snapshotOf(facts, allRights);
+    expect(planRunView(snapshot, topic)).toMatchObject({ status: 'waiting', waitsForRun: 'r0' });
+    expect(JSON.stringify(planRunsView(snapshot, { window: { from: 0, count: 1 } }))).toContain(
+      '"status":"waiting","detail":"waiting for run r0"',
+    );
   });
 
   test('is one small row with 1,000 nodes, and leads to the steps of each', () => {

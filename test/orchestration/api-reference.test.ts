@@ -339,6 +339,10 @@ const methods: Readonly<Record<keyof Orchestration, MethodCases>> = {
         () => printed(api.start(plan(`${gate}, ${echo}`), { from: 'echo' })),
         ['default\n'],
       ],
+      'beside: is stored with the run': [
+        async () => storedRun(await api.start(plan(), { beside: true })),
+        { beside: true },
+      ],
       'skip: skips a step': [
         () => finished(api.start(plan(`${echo}, ${failing}`), { skip: ['fail'] })),
         { outcome: 'ok' },
@@ -367,14 +371,15 @@ const methods: Readonly<Record<keyof Orchestration, MethodCases>> = {
         async () => api.publish(await published()),
         [{ change: 'unchanged', version: 1, differences: [] }],
       ],
-      'fixed, nodes, commit: are stored': [
+      'fixed, nodes, beside, commit: are stored': [
         () =>
           effect(
             plan(),
-            (name) => api.publish(name, { fixed: parameters, nodes: ['web*'], commit: 'abc1234' }),
+            (name) =>
+              api.publish(name, { fixed: parameters, nodes: ['web*'], beside: true, commit: 'abc1234' }),
             (name) => api.showPublished(name),
           ),
-        { fixed: parameters, nodes: ['web*'], commit: 'abc1234', parameters: [] },
+        { fixed: parameters, nodes: ['web*'], beside: true, commit: 'abc1234', parameters: [] },
       ],
       'prune: withdraws other plans': [
         () =>
@@ -410,6 +415,10 @@ const methods: Readonly<Record<keyof Orchestration, MethodCases>> = {
       'nodes: is a difference': [
         async () => api.compare(await published(), { nodes: ['web*'] }),
         [{ change: 'replaced', version: 1 }],
+      ],
+      'beside: is a difference': [
+        async () => api.compare(await published(), { beside: true }),
+        [{ differences: [{ what: 'queue', lines: ['+ beside'] }] }],
       ],
       'prune: withdraws nothing': [
         async () => {
@@ -474,6 +483,17 @@ const methods: Readonly<Record<keyof Orchestration, MethodCases>> = {
           isShortened: false,
           steps: [{ work: containing('given') }],
         },
+      ],
+      'noop: omits the warnings about other runs': [
+        async () => {
+          const name = await published(`${gate}, ${echo}`);
+          await api.startPublished(name);
+          const notices: string[] = [];
+          const watched = apiOf(operator.client, { onNotice: ({ text }) => notices.push(text) });
+          for (const noop of [true, false]) await watched.previewPublished(name, { noop });
+          return notices;
+        },
+        [containing('has not finished on web1')],
       ],
     },
     errors: requestErrors('previewPublished'),
@@ -653,6 +673,10 @@ const methods: Readonly<Record<keyof Orchestration, MethodCases>> = {
       'windowMs: limits the run': [
         async () => windowHours(api.resume(await ran(failing), { windowMs: 2 * hourMs })),
         2,
+      ],
+      'beside: is stored with the run': [
+        async () => storedRun(await api.resume(await ran(failing), { beside: true })),
+        { beside: true },
       ],
       'windowMs: limits the run of a published plan': [
         async () => windowHours(api.resume(await failedRequest(), { windowMs: 2 * hourMs })),
@@ -836,6 +860,10 @@ const methods: Readonly<Record<keyof Orchestration, MethodCases>> = {
       'noop: executes nothing': [
         () => finished(runScheduled({ plan: plan(failing), noop: true })),
         { noop: true, outcome: 'ok' },
+      ],
+      'beside: is stored with its runs': [
+        async () => storedRun(await runScheduled({ beside: true })),
+        { beside: true },
       ],
       'replace: overwrites a schedule': [
         async () => api.addSchedule(schedule({ name: await scheduled(), zone: 'Asia/Tokyo', replace: true })),

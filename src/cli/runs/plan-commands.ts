@@ -34,6 +34,7 @@ import { withOperations } from './with-operations.ts';
 interface PlanOptions extends ClientOptions {
   readonly wait: boolean;
   readonly window?: string;
+  readonly beside?: true;
 }
 
 interface RunOptions extends PlanOptions, ParameterOptions {
@@ -50,7 +51,7 @@ const runPlan = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const windowOption = await optionalDuration('windowMs', '--window', options.window);
-  const { noop, from, skip } = options;
+  const { noop, from, skip, beside } = options;
   const { parameters, within } = await planParameters(environment, planFile, parameterArgs, options);
   const request = {
     plan: planFile,
@@ -58,6 +59,7 @@ const runPlan = async (
     noop,
     from,
     skip,
+    beside,
     ...windowOption,
   };
   await withOperations(environment, options, timeoutMs, async (context) =>
@@ -80,13 +82,13 @@ const list = async (
     }
     const nowMs = await clusterTime(context);
     new Table(environment.stdout, ['RUN', 'PLAN', 'OUTCOME', 'STARTED', 'BY', 'CAUSE']).write(
-      runs.map(({ run, plan: name, outcome = 'running', startedAt, by, cause = '' }) => [
+      runs.map(({ run, plan: name, outcome, waitsForRun, startedAt, by, cause = '' }) => [
         escapeForTerminal(run),
         escapeForTerminal(name),
-        outcome,
+        outcome ?? (waitsForRun === undefined ? 'running' : 'waiting'),
         `${roughDuration(nowMs - Date.parse(startedAt))} ago`,
         escapeForTerminal(by),
-        escapeForTerminal(cause),
+        escapeForTerminal(waitsForRun === undefined ? cause : `for run ${waitsForRun}`),
       ]),
     );
   });
@@ -147,6 +149,7 @@ const resume = async (
   await withOperations(environment, options, timeoutMs, async (context) => {
     const started = await resumeRun(context, await findRun(context, runOrPlan), {
       ...windowOption,
+      beside: options.beside,
       confirm: confirmResume,
     });
     await showStartedRun(environment, context, started, options);
@@ -158,6 +161,7 @@ const runStartingCommand = (parent: Command, name: string): Command =>
   clientCommand(parent, name, 'request')
     .addOption(showSensitiveOption())
     .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
+    .option('--beside', 'do not queue behind other runs of the plan on the same nodes')
     .option('--no-wait', 'start the run, print its id and exit');
 
 export const addPlanCommands = (program: Command, environment: CommandEnvironment): void => {

@@ -4,9 +4,10 @@
  * A published plan is stored on the servers, so that other users can start it with the publisher's permissions. Its `proof` reports where
  * those users' parameter values can end up.
  */
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { onOneLine, withoutUnprintable } from '../../lib/text/index.ts';
 import {
+  besideIsPublishers,
   listPublications,
   planDirectory,
   publishPlans,
@@ -35,6 +36,7 @@ import { withOperations } from './with-operations.ts';
 interface PublishOptions extends ClientOptions, ParameterOptions {
   readonly nodes?: readonly string[];
   readonly commit?: string;
+  readonly beside?: true;
   readonly prune?: true;
   readonly force?: true;
   readonly key?: string;
@@ -100,7 +102,7 @@ const publish = async (
   options: PublishOptions & { readonly dryRun: boolean },
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { nodes, commit, prune, force, dryRun } = options;
+  const { nodes, beside, commit, prune, force, dryRun } = options;
   const key = await planSignerOf(environment, options);
   const plansToPublish = (): readonly string[] =>
     planDirectory(environment.workingDirectory).plansIn?.(plan) ?? [plan];
@@ -110,7 +112,7 @@ const publish = async (
     parameterArgs,
     options,
   );
-  const request = { plan, fixed, nodes, commit, prune, force, key, dryRun };
+  const request = { plan, fixed, nodes, beside, commit, prune, force, key, dryRun };
   await withOperations(environment, options, timeoutMs, async (context) => {
     const plans = await publishPlans(within(context), request);
     if (options.json === true) writeData(environment, { plans });
@@ -143,6 +145,7 @@ const detailLines = (published: PublishedPlan): readonly string[] => {
     ['by', [`${by} (runs use this user's permissions)`]],
     ['signed', signatureTexts(published)],
     ['nodes', [nodes?.join(', ') ?? "the plan's own targets"]],
+    ['queue', published.beside ? ['none: its runs go beside each other'] : []],
     ['fixed', Object.entries(fixed).map(([name, value]) => `${name}=${jsonText(value)}`)],
     ['parameters', parameters.map(parameterText)],
   ];
@@ -204,6 +207,7 @@ interface StartOptions extends ClientOptions, ParameterOptions {
   readonly noop?: true;
   readonly window?: string;
   readonly idempotencyKey?: string;
+  readonly beside?: true;
   readonly wait: boolean;
 }
 
@@ -215,7 +219,8 @@ const start = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const window = await optionalDuration('windowMs', '--window', options.window);
-  const { noop, idempotencyKey } = options;
+  const { noop, idempotencyKey, beside } = options;
+  if (beside === true) throw besideIsPublishers(plan);
   const parameters = await requestParameters(environment, parameterArgs, options);
   const request = { plan, parameters, noop, idempotencyKey, ...window };
   await withOperations(environment, options, timeoutMs, async (context) =>
@@ -234,6 +239,7 @@ const fileCommand = (plan: Command, name: string): Command =>
     .argument('[parameter...]', 'fixed parameters, which requesters cannot set, as name=value or name=@FILE')
     .addOption(paramsOption())
     .option('--nodes <selector>', 'the plan can use only these nodes; can be repeated', collectRepeated)
+    .option('--beside', "the plan's runs do not queue behind each other")
     .option('--prune', 'with a directory: withdraw the other plans that you have published')
     .option(
       '--key <file>',
@@ -248,6 +254,7 @@ export const addPublishCommands = (plan: Command, environment: CommandEnvironmen
     .argument('[parameter...]', 'the parameters of the plan, as name=value')
     .addOption(paramsOption())
     .option('--noop', 'only report what would change')
+    .addOption(new Option('--beside').hideHelp())
     .option('--idempotency-key <key>', 'a repeated command with this key starts no second run')
     .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
     .option('--no-wait', 'start the run, print its id and exit')

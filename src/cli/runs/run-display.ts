@@ -5,6 +5,7 @@ import { roughDuration, escapeForTerminal } from '../command/output.ts';
 import { liveTable, windowText } from './live-table.ts';
 import { plainLines } from './plain-lines.ts';
 import { isRerunWait, rerunWaitProgressLines } from './rerun-wait-lines.ts';
+import { activityText } from './run-report.ts';
 import { runHeading, type ShownRun } from './shown-run.ts';
 
 /** Limits redrawing, because changes arrive in bursts. */
@@ -156,7 +157,8 @@ export class RunDisplay {
     ]);
   }
 
-  #title({ run, startedAtMs }: RunFacts, nowMs: number): string {
+  #title(facts: RunFacts, nowMs: number): string {
+    const { run, startedAtMs } = facts;
     const { kind, lastError } = this.#client.state;
     const isDisconnected = kind !== 'connected' && lastError !== undefined;
     const connection = isDisconnected
@@ -164,6 +166,6 @@ export class RunDisplay {
       : '';
     if (this.#isRerunWait) return `waited ${roughDuration(nowMs - startedAtMs)} so far${connection}`;
     const heading = runHeading(this.#run.address, runTitle(run.plan));
-    return `${heading} running for ${roughDuration(nowMs - startedAtMs)}${windowText(run, nowMs)}${connection}`;
+    return `${heading} ${activityText(facts, nowMs)}${windowText(run, nowMs)}${connection}`;
   }
 }

@@ -1,6 +1,7 @@
 /** The status or result of a run, as text, as JSON and as an exit code. */
 import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
 import {
+  awaitedRunIn,
   isProgram,
   isSigned,
   missedCleanupsText,
@@ -58,6 +59,7 @@ export const runAsJson = (
     run: address.run,
     noop: facts.run.noop,
     resumes: facts.run.resumes?.run,
+    waitsForRun: awaitedRunIn(facts.place),
     startedAt: isoTime(facts.startedAtMs),
     endedAt: isoTime(endedAtMs),
     outcome: result?.outcome,
@@ -95,6 +97,14 @@ const headlineOf = (
   const isCauseShownWithSteps = outcome === 'failed' && run.plan.steps.length > 0;
   if (cause === undefined || outcome === 'ok' || isCauseShownWithSteps) return headline;
   return `${headline}: ${escapeForTerminal(cause)}`;
+};
+
+/** What an unfinished run is doing, and for how long it has existed. */
+export const activityText = ({ place, startedAtMs }: RunFacts, nowMs: number): string => {
+  const [awaited, age] = [awaitedRunIn(place), roughDuration(nowMs - startedAtMs)];
+  return awaited === undefined
+    ? `running for ${age}`
+    : `waiting for run ${escapeForTerminal(awaited)}, started ${age} ago`;
 };
 
 const continuationText = ({ resumes }: PlanRun): string =>
@@ -157,7 +167,7 @@ export const writeRun = (
     writeFinishedRun(output, shownRun, facts, view, view.result, ordersShown);
     return;
   }
-  const title = `${runHeading(address, runTitle(facts.run.plan))} running for ${roughDuration(nowMs - facts.startedAtMs)}${windowText(facts.run, nowMs)}`;
+  const title = `${runHeading(address, runTitle(facts.run.plan))} ${activityText(facts, nowMs)}${windowText(facts.run, nowMs)}`;
   const lines = liveTable({
     view,
     run: shownRun.commandLineReference,

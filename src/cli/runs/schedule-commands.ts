@@ -52,6 +52,7 @@ interface AddOptions extends ClientOptions, ParameterOptions {
   readonly zone?: string;
   readonly window?: string;
   readonly noop?: true;
+  readonly beside?: true;
   readonly replace?: true;
   readonly published?: true;
 }
@@ -133,6 +134,7 @@ const add = async (
       zone,
       ...windowField,
       noop: options.noop === true,
+      beside: options.beside === true,
       replace: options.replace === true,
       published: options.published === true,
     };
@@ -212,12 +214,18 @@ const show = async (environment: CommandEnvironment, name: string, options: Clie
     const storedSchedule = await findSchedule(context, name);
     const status = await scheduleStatus(context, storedSchedule, nowMs);
     const { schedule } = storedSchedule;
-    const { parameters, noop, files } = schedule;
-    if (options.json === true) return writeJson(environment, { ...asJson(status), parameters, noop, files });
+    const { parameters, noop, beside, files } = schedule;
+    if (options.json === true)
+      return writeJson(environment, { ...asJson(status), parameters, noop, beside, files });
     const laterTimes = timesAfterNext(schedule, status);
     const parameterArgs = Object.entries(parameters).map(([parameter, value]) => `${parameter}=${value}`);
     const lines: readonly (readonly [string, string])[] = [
-      ['plan', [status.plan, ...parameterArgs, ...(noop ? ['(noop)'] : [])].join(' ')],
+      [
+        'plan',
+        [status.plan, ...parameterArgs, ...(noop ? ['(noop)'] : []), ...(beside ? ['(beside)'] : [])].join(
+          ' ',
+        ),
+      ],
       ['begins', status.begins],
       ['zone', status.zone],
       ['window', status.window ?? 'none: nodes can start at any time'],
@@ -310,6 +318,7 @@ export const addScheduleCommands = (program: Command, environment: CommandEnviro
     .option('--zone <zone>', "the time zone, such as Europe/Berlin (default: this machine's)")
     .option('--window <duration>', 'start no more nodes this long after the scheduled time, such as 2h')
     .option('--noop', 'only report what would change')
+    .option('--beside', 'do not queue behind other runs of the plan on the same nodes')
     .option('--published', 'start the published plan of this name, instead of storing a copy of a file')
     .option('--replace', 'replace an existing schedule with this name')
     .action((name: string, planFile: string, parameterArgs: string[], options: AddOptions) =>

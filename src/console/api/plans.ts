@@ -55,6 +55,7 @@ const publishedPlan = v.object({
   signature: v.optional(v.object({ key: text, until: text })),
   fixed: described(values, 'The parameters that a request cannot set.'),
   nodes: v.optional(described(texts, 'Selectors for the nodes that the plan may use.')),
+  beside: v.optional(described(v.boolean(), 'Its runs do not queue behind each other.')),
   mayStart: v.boolean(),
 });
 

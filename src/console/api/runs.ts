@@ -33,6 +33,10 @@ import { page, pageSchema, pageQuery } from './paging.ts';
 
 const status = described(text, 'running, ok, failed, timed_out or cancelled.');
 
+const waitsForRun = v.optional(
+  described(text, 'The run of the same plan that this one is queued behind. Its status is then running.'),
+);
+
 export const runSchema = v.object({
   plan: text,
   run: text,
@@ -40,6 +44,7 @@ export const runSchema = v.object({
   cause: v.optional(described(text, 'Why the run did not succeed.')),
   noop: v.boolean(),
   resumes: v.optional(described(text, 'The run that this one continues.')),
+  waitsForRun,
   startedAtMs: time,
   endedAtMs: v.optional(time),
   steps: v.array(
@@ -52,7 +57,7 @@ export const runSchema = v.object({
       ),
       iteration,
       asks: v.optional(described(text, 'The question, while the step waits for approval.')),
-      waitsForRun: v.optional(described(text, 'The run of the same plan whose rollout the step waits for.')),
+      waitsForRun: v.optional(described(text, 'The run of the same plan that keeps the step from starting.')),
       targets: v.array(
         v.object({
           node: text,
@@ -121,6 +126,7 @@ export const runEndpoints: readonly Endpoint[] = [
           run: text,
           status,
           cause: optionalText,
+          waitsForRun,
           by: text,
           startedAtMs: time,
           endedAtMs: v.optional(time),

@@ -166,6 +166,8 @@ export interface PlanRunView {
   readonly mayRunAgain: boolean;
   /** The run that this one resumes. */
   readonly resumes?: string;
+  /** The run that this one is queued behind. */
+  readonly waitsForRun?: string;
   readonly steps: readonly StepRow[];
   /** The targets of the step that the viewer has expanded. */
   readonly targets?: Rows<TargetRow>;

@@ -59,7 +59,7 @@ export { preparePlan } from './plans/compile.ts';
 export { namedPlans, planDirectory, uploadSource } from './plans/plan-directory.ts';
 export { planTexts } from './plans/plan-source.ts';
 export type { PlanSource } from './plans/plan-source.ts';
-export { listPublications, showPublication } from './publications/known-publications.ts';
+export { besideIsPublishers, listPublications, showPublication } from './publications/known-publications.ts';
 export type { PublishedPlan } from './publications/known-publications.ts';
 export { publishPlans, withdrawPlan } from './publications/publish.ts';
 export type { PublishOutcome, PublishRequest } from './publications/publish.ts';

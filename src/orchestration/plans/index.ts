@@ -40,10 +40,17 @@ export { resumedRun } from './engine/resume.ts';
 export { unknownResultProblem } from './engine/unknown-results.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
-export { areRivals, rolloutOfOrder, rolloutsOf } from './engine/rollouts.ts';
-export { rolledNodes } from './engine/half-way.ts';
-export { isInsideRollout } from './engine/inside-rollout.ts';
-export { awaitedRunWrite } from './engine/rollout-wait-record.ts';
+export { areRivals, isQueued, nodesOfRun, repairsFor } from './engine/queue.ts';
+export {
+  awaitedRunIn,
+  placeRenewedEachMs,
+  placeStepOf,
+  placeWrite,
+  readPlace,
+  type QueuePlace,
+} from './engine/queue-place.ts';
+export { LastRuns, type LeftHalfWay } from './engine/last-runs.ts';
+export { rolloutOfOrder, rolloutsOf } from './engine/rollouts.ts';
 export { withLoopsFolded, withoutIdleIterations } from './runs/loop-view.ts';
 export { missedCleanupsText } from './engine/words.ts';
 export { expandedText } from './records/compression.ts';
@@ -60,7 +67,7 @@ export { concurrencyOf, dependenciesOf, isBlockedByWindow } from './engine/rules
 export { attemptOrderKey } from './engine/target-state.ts';
 export { planView } from './engine/view.ts';
 export { workLeftOf, type WorkLeft } from './engine/work-left.ts';
-export { causeSentence as outcomeText, unknownRun, waitsForRerunsJob } from './engine/words.ts';
+export { causeSentence as outcomeText, stoppedForHalfWayNodes, waitsForRerunsJob } from './engine/words.ts';
 export { factLengthMax, isFactPublishable, publishedFacts, structuredFactLengthMax } from './nodes/facts.ts';
 export {
   allTasks,

@@ -176,6 +176,8 @@ export interface PlanRun {
   readonly noop: boolean;
   /** The steps that the operator asked to skip. */
   readonly skip: readonly string[];
+  /** The run neither waits for other runs of its plan, nor holds them up. */
+  readonly beside?: true;
   readonly resumes?: Resumes;
   /**
    * Who else counts as a requester under approval rules, as 'realm:name': those who started the runs that this one resumes, and the person

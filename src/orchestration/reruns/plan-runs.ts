@@ -19,6 +19,7 @@ import {
   agentStepsLeft,
   agentStepsLeftBy,
   autoRerunPlanName,
+  awaitedRunIn,
   boltPlanName,
   RunRecords,
   runsAgent,
@@ -163,7 +164,9 @@ export class PlanRuns {
   refresh(): void {
     for (const entry of this.#changed) {
       const facts = entry.records?.facts;
-      this.#setStepsLeft(entry, facts === undefined ? noSteps : agentStepsLeft(facts));
+      // The run ahead of a waiting one may itself wait for these reruns.
+      const holdsNothing = facts === undefined || awaitedRunIn(facts.place) !== undefined;
+      this.#setStepsLeft(entry, holdsNothing ? noSteps : agentStepsLeft(facts));
       this.#setWaits(entry, entry.records === undefined ? [] : openWaitsOf(entry.records));
     }
     this.#changed.clear();

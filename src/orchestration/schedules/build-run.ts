@@ -56,6 +56,7 @@ const scheduledRun = ({ schedule, resumes }: ScheduledStart, { nodes, further }:
   const compiled = scheduledPlan(schedule, nodes, further);
   if ('wanted' in compiled) return compiled;
   if ('problems' in compiled) return refused('invalid_plan', ...compiled.problems);
-  const run = { plan: compiled.plan, noop: schedule.noop, skip: [], ...(resumes && { resumes }) };
+  const { noop, beside } = schedule;
+  const run = { plan: compiled.plan, noop, skip: [], ...(beside && { beside }), ...(resumes && { resumes }) };
   return { run, allowedNodes: nodes };
 };

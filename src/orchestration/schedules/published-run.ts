@@ -122,7 +122,7 @@ export const newPublishedRun = (
   if (fixedProblems.length > 0) return refused('invalid_plan', ...fixedProblems);
   const allowed = allowedNodes(publication, inventory);
   if ('refusal' in allowed || 'wanted' in allowed) return allowed;
-  const { fixed, commit, signature } = publication;
+  const { fixed, beside, commit, signature } = publication;
   const parameters = { ...requestParameters, ...fixed };
   const compiled = compileStored(publication, planKindInMessages, {
     ...inventory,
@@ -148,7 +148,10 @@ export const newPublishedRun = (
     signature === undefined
       ? planWithApprovals
       : withSignature(planWithApprovals, signature, requestParameters, nodeRecordsByName(allowed.nodes));
-  return { run: { plan, noop, skip: [], publication: origin }, allowedNodes: allowed.nodes };
+  return {
+    run: { plan, noop, skip: [], ...(beside && { beside }), publication: origin },
+    allowedNodes: allowed.nodes,
+  };
 };
 
 /** The steps and nodes are those of the earlier run, so it must be a run of this version, on nodes that are still allowed. */

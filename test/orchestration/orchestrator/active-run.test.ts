@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ActiveRun, type DecisionInput } from '../../../src/orchestration/orchestrator/runs/active-run.ts';
 import { suspend } from '../../../src/orchestration/orchestrator/runtime/coroutines.ts';
-import { RivalRuns } from '../../../src/orchestration/orchestrator/runs/rival-runs.ts';
+import { RunQueue } from '../../../src/orchestration/orchestrator/runs/run-queue.ts';
 import { Driver } from '../../../src/orchestration/orchestrator/runtime/driver.ts';
 import type { WriteOutcome } from '../../../src/orchestration/orchestrator/runtime/write-outcome.ts';
 import {
@@ -64,6 +64,7 @@ beforeEach(() => {
     driver,
     store: {
       write: (_, operations) => suspend((answer) => writes.push({ operations, answer })),
+      writeAsServer: () => expect.unreachable('the server wrote'),
       get: (key) => expect.unreachable(`${key} was read`),
     },
     policies: () => compilePolicies(openPolicies),
@@ -72,7 +73,15 @@ beforeEach(() => {
     markClockStale: () => undefined,
     isPausing: () => false,
     turns: new TurnQueues(),
-    rivals: new RivalRuns({ all: () => [run], isCompleteFor: () => true }),
+    onStuck: () => undefined,
+    queue: new RunQueue({
+      driver,
+      store: { collect: () => expect.unreachable('other runs were read') },
+      turns: new TurnQueues(),
+      loadedRuns: () => [run],
+      isCompleteFor: () => true,
+      hasRunEndedSince: () => false,
+    }),
     logger: silentLogger,
   });
   change(planRunKey('release', 'r1'), writePlanRun(runOf(planOf(stepOf('web', { targets: ['web1'] })))));

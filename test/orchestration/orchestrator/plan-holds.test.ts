@@ -122,6 +122,14 @@ test.each([
   expect(site.plans.resultOf()).toBeUndefined();
 });
 
+test('a run that waits in the queue holds no node', async () => {
+  await begin();
+  const hang = '{ name: hang, targets: web1, command: id, concurrency: 1 }';
+  await site.start(hang);
+  await site.start(`${hang}, ${rest}`, {}, 'r2');
+  expect(await rerunAfterChange()).toEqual(['lb', 'web2']);
+});
+
 test('a viewer who may not see the plan still gets an answer', async () => {
   await begin();
   await site.start(`${confirm}, ${rest}`);

@@ -40,7 +40,7 @@ const run = runOf(
   ),
 );
 
-test.each([0, 1])('only one run enters, if the first leader stalls after %i writes', async (writes) => {
+test.each([0, 1])('only one run goes, if the first leader stalls after %i writes', async (writes) => {
   const servers = await ServerCluster.start({ servers: 1 });
   const agent = servers.agent(1);
   await servers.answer(agent, agent.open());

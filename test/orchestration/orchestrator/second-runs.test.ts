@@ -1,9 +1,13 @@
 /** Several runs of one plan, with the real operations and orchestrator. */
 import { describe, expect, test, vi } from 'vitest';
 import {
+  addSchedule,
   cancelRun,
+  listPlanRuns,
+  previewPublished,
   publishPlans,
   resumeRun,
+  runSchedule,
   runStatus,
   startPlan,
   startPublished,
@@ -31,6 +35,9 @@ const header = 'lockstep: true\nparameters: { nodes: { type: TargetSpec, default
 const loop = '{ name: web, plan: one, for_each: { node: $nodes } }';
 const limited = (name: string, more = ''): string =>
   `{ name: ${name}, command: ${name}, targets: $nodes, concurrency: 1, wait_for_all: true${more} }`;
+const plain = (name: string, node: string): string => `{ name: ${name}, command: ${name}, targets: ${node} }`;
+const cleanup = (node: string): string => `{ name: clear, command: clear, targets: ${node}, always: true }`;
+const ask = '{ name: ask, approve: Go? }';
 const planOf = (...steps: readonly string[]): string => `${header}steps: [${steps.join(', ')}]`;
 
 /** Nodes start their orders, and finish them when the test says so. */
@@ -114,7 +121,8 @@ class Site {
   }
 
   async awaitedBy(run: RunAddress, name?: string): Promise<readonly string[]> {
-    return (await this.status(run, name)).steps.flatMap(({ waitsForRun }) => waitsForRun ?? []);
+    const { waitsForRun } = await this.status(run, name);
+    return waitsForRun === undefined ? [] : [waitsForRun];
   }
 }
 
@@ -134,20 +142,24 @@ describe('a second run', () => {
       ),
       5,
     ],
+    ['the leader, after the followers', planOf(limited('followers'), plain('leader', 'web1')), 3],
+    ['a probe, a loop and a cleanup', planOf(plain('probe', 'web1'), loop, cleanup('web2')), 6],
   ])('waits for all of %s, and names the first run', async (_, text, orders) => {
     const site = await Site.begin(text);
     const first = await site.start();
     expect(site.takeWarnings()).toEqual([]);
     const second = await site.start();
     expect(site.takeWarnings()).toEqual([
-      `run ${first.run} of this plan is rolling on web1, web2, so this run's loops and limited steps wait for it, and then start even if it has failed: see futurestore plan status ${first.run}`,
+      expect.stringMatching(
+        `^run ${first.run} of this plan has not finished on web1, .*web2: see futurestore plan status ${first.run}$`,
+      ),
     ]);
     for (let left = orders; left > 0; left -= 1) {
       expect(site.working(second)).toEqual(['']);
       expect((await site.status(second)).steps[0]).toMatchObject({
         status: 'waiting',
         waitsForRun: first.run,
-        reason: `waiting for run ${first.run}, which is rolling out this plan on the same nodes`,
+        reason: `waiting for run ${first.run}, which is ahead with this plan on the same nodes`,
       });
       await site.finish(first, 1);
     }
@@ -156,16 +168,65 @@ describe('a second run', () => {
     expect((await site.status(second)).outcome).toBe('ok');
   });
 
-  test('runs the steps above its rollout meanwhile', async () => {
-    const site = await Site.begin(planOf('{ name: fetch, command: fetch, targets: db1 }', loop));
-    const first = await site.start();
-    await site.finish(first, 1);
-    const second = await site.start();
-    expect(site.working(first, second)).toEqual(['web1', 'db1']);
-    expect(await site.awaitedBy(second)).toEqual([]);
-    await site.finish(second, 1);
-    expect(site.working(first, second)).toEqual(['web1', '']);
+  test('is listed as waiting, and for which run', async () => {
+    const site = await Site.begin(planOf(loop));
+    const [first, second] = [await site.start(), await site.start()];
+    const waits = async () =>
+      (await site.cluster.act(listPlanRuns(site.admin))).map((run) => run.waitsForRun);
+    expect(await waits()).toEqual([first.run, undefined]);
+    await site.cancel(second);
+    expect(await waits()).toEqual([undefined, undefined]);
+  });
+
+  test('never passes an older one that is itself waiting', async () => {
+    const site = await Site.begin(planOf(limited('update')));
+    const on = (nodes: string) => site.start({ parameters: { nodes } });
+    const runs = [await on('web1'), await on('web*'), await on('web2'), await on('db1')] as const;
+    expect(site.working(...runs)).toEqual(['web1', '', '', 'db1']);
+    expect(await site.awaitedBy(runs[2])).toEqual([runs[1].run]);
+  });
+
+  test('waits for an approval inside a loop, and asks for none itself', async () => {
+    const site = await Site.begin(planOf(loop));
+    const admin = site.cluster.as('admin', {
+      deploy: planOf(loop),
+      one: one.replace('steps:', `lockstep: true\nsteps:\n  - ${ask}`),
+    });
+    const first = await site.cluster.act(startPlan(admin, { plan: 'deploy' }));
+    const second = await site.cluster.act(startPlan(admin, { plan: 'deploy' }));
+    await site.pass();
     expect(await site.awaitedBy(second)).toEqual([first.run]);
+    expect((await site.status(second)).steps.filter(({ asks }) => asks !== undefined)).toEqual([]);
+  });
+
+  test('queues although its user may write nothing below approvals', async () => {
+    const site = await Site.begin(planOf(limited('update')));
+    const deny = { deny: ['resolve'], on: 'plans/*/runs/*/approvals/**' } as const;
+    await site.cluster.apply({
+      ...requesterPolicies,
+      policies: { ...requesterPolicies.policies, 'no-approvals': [deny] },
+      bindings: [
+        ...requesterPolicies.bindings,
+        { realm: 'agents', principal: 'admin', policies: ['no-approvals'] },
+      ],
+    });
+    const [first, second] = [await site.start(), await site.start()];
+    expect(await site.awaitedBy(second)).toEqual([first.run]);
+    await site.finish(first, 2);
+    expect(site.working(second)).toEqual(['web1']);
+  });
+
+  test('waits no longer for a run that can neither continue nor end, and stops for its node', async () => {
+    const site = await Site.begin(planOf(loop));
+    const { cluster } = site;
+    const first = await cluster.act(
+      startPlan(cluster.as('root', { deploy: planOf(loop), one }), { plan: 'deploy' }),
+    );
+    const second = await site.start();
+    const bindings = requesterPolicies.bindings.filter(({ principal }) => principal !== 'root');
+    await cluster.apply({ ...requesterPolicies, bindings });
+    await site.finish(first, 1);
+    expect((await site.status(second)).cause).toContain(`run ${first.run} has left web1 half-way`);
   });
 
   test('keeps waiting under a new leader, and goes before a third', async () => {
@@ -230,22 +291,30 @@ steps:
     expect(site.working(first, await site.start())).toEqual(['web2', '']);
   });
 
-  test('continues when the first is cancelled, and a resume of that one waits in turn', async () => {
-    const site = await Site.begin(planOf(loop));
+  test('repairs that node although another run waits in between, with the steps above and none below', async () => {
+    const update = '{ name: update, command: update, targets: $nodes, turn: web, max_failures: 1 }';
+    const site = await Site.begin(planOf(plain('probe', 'db1'), update, cleanup('db1')));
+    const first = await site.start();
+    await site.finish(first, 1);
+    await site.finish(first, 1, 'failed');
+    const second = await site.start({ parameters: { nodes: 'web2' } });
+    const third = await site.start({ parameters: { nodes: 'web1' } });
+    expect(site.working(first, second, third)).toEqual(['', '', 'db1']);
+    await site.finish(third, 2);
+    expect(site.working(first, second, third)).toEqual(['web2', '', '']);
+  });
+
+  test('is ahead of a resume of the first', async () => {
+    const site = await Site.begin(planOf(plain('probe', 'db1'), loop));
     const [first, second] = [await site.start(), await site.start()];
     await site.cancel(first);
-    expect(site.working(first, second)).toEqual(['', 'web1']);
-    site.takeWarnings();
     const resumed = await site.cluster.act(resumeRun(site.admin, first));
     await site.pass();
-    expect(site.takeWarnings()).toContainEqual(
-      expect.stringContaining(`run ${second.run} of this plan is rolling`),
-    );
-    expect(site.working(second, resumed)).toEqual(['web1', '']);
+    expect(site.working(second, resumed)).toEqual(['db1', '']);
   });
 
   test('gets its first order only after those of a cancelled run have been ended, even by the next leader', async () => {
-    const site = await Site.begin(planOf(limited('update')), 3);
+    const site = await Site.begin(planOf(plain('update', 'web1'), loop), 3);
     const [first, second] = [await site.start(), await site.start()];
     const { plans } = site.cluster;
     const cancelled = JSON.stringify({ outcome: 'cancelled', steps: [] });
@@ -257,22 +326,161 @@ steps:
     expect(revisionOf(`${second.run}/update.1`)).toBeGreaterThan(revisionOf(`${first.run}/update.1/result`));
   });
 
-  test('ends with its window, and starts no node', async () => {
-    const site = await Site.begin(planOf(loop));
-    await site.start();
+  test.each([
+    ['', planOf(loop)],
+    [', not even to clean up', planOf(loop, cleanup('db1'))],
+  ])('ends with its window, and gives no order%s', async (_, text) => {
+    const site = await Site.begin(text);
+    const first = await site.start();
     const second = await site.start({ windowMs: 5000 });
     await site.pass(5000);
-    expect(await site.status(second)).toMatchObject({ outcome: 'timed_out' });
+    const { outcome, cause } = await site.status(second);
+    expect(outcome).toBe('timed_out');
+    expect(cause).toContain(`it was waiting for run ${first.run}`);
     expect(site.cluster.plans.nodes.orders).toHaveLength(1);
   });
 
-  test('names the first run if it times out', async () => {
-    const site = await Site.begin(planOf(loop));
+  test('that has prepared before its approval still cleans up after its window, in its turn', async () => {
+    const site = await Site.begin(planOf(plain('mute', 'db1'), ask, limited('update'), cleanup('db1')));
+    const first = await site.start({ windowMs: 8000 });
+    await site.finish(first, 1);
+    const second = await site.start();
+    await site.pass(8000);
+    expect(site.working(first, second)).toEqual(['', 'db1']);
+    await site.finish(second, 1);
+    expect(site.working(first, second)).toEqual(['db1', '']);
+  });
+
+  test('has its whole timeout after the wait, also under a new leader', async () => {
+    const site = await Site.begin(planOf(limited('update')), 3);
     const first = await site.start();
-    const hasty = site.cluster.as('admin', { deploy: `timeout: 5s\n${planOf(loop)}`, one });
+    const hasty = site.cluster.as('admin', { deploy: `timeout: 12s\n${planOf(limited('update'))}` });
     const second = await site.cluster.act(startPlan(hasty, { plan: 'deploy' }));
-    await site.pass(6000);
-    expect((await site.status(second)).cause).toContain(`within 5s: it was waiting for run ${first.run}`);
+    await site.pass(13_000);
+    await site.finish(first, 2);
+    await site.cluster.plans.loseLeader();
+    await site.pass(4000);
+    expect(site.working(second)).toEqual(['web1']);
+    await site.pass(9000);
+    expect((await site.status(second)).outcome).toBe('timed_out');
+  });
+});
+
+// Promise: waiting-runs-stop-for-half-way-nodes
+describe('a run that has waited', () => {
+  const stopOf = async (site: Site, run: RunAddress): Promise<string | undefined> =>
+    /^run (.*) half-way, .* resume this one$/.exec((await site.status(run)).cause ?? '')?.[1];
+
+  test.each(['failed', 'was cancelled'])(
+    'stops, like those behind it, if the first %s half-way',
+    async (how) => {
+      const site = await Site.begin(planOf(loop, cleanup('db1')), 3);
+      const [first, second, third] = [await site.start(), await site.start(), await site.start()];
+      await site.finish(first, 3);
+      await site.cluster.plans.loseLeader();
+      await site.pass(5000);
+      if (how === 'failed') {
+        await site.finish(first, 1, 'failed');
+        await site.finish(first, 1);
+      } else await site.cancel(first);
+      for (const run of [second, third]) {
+        expect(await stopOf(site, run)).toBe(`${first.run} has left web2`);
+        expect([...site.cluster.plans.nodes.futures.keys()].join()).not.toContain(`/orders/${run.run}/`);
+      }
+      site.takeWarnings();
+      const resumed = await site.cluster.act(resumeRun(site.admin, second));
+      await site.pass();
+      expect(site.takeWarnings()).toContainEqual(
+        expect.stringContaining(`${first.run} of this plan has left web2`),
+      );
+      expect(site.working(resumed)).toEqual(['web1']);
+    },
+  );
+
+  test('stops for a run before the one that it waited for', async () => {
+    const site = await Site.begin(planOf(loop));
+    const failed = await site.start({ parameters: { nodes: 'web2' } });
+    await site.finish(failed, 1, 'failed');
+    const [first, second] = [await site.start({ parameters: { nodes: 'web1' } }), await site.start()];
+    await site.finish(first, 2);
+    expect(await stopOf(site, second)).toBe(`${failed.run} has left web2`);
+  });
+
+  test('continues if the node is not its own, or is one that it inherits', async () => {
+    const site = await Site.begin(planOf(loop));
+    const [first, second] = [await site.start(), await site.start({ parameters: { nodes: 'web1' } })];
+    await site.finish(first, 2);
+    await site.finish(first, 1, 'failed');
+    const resumed = await site.cluster.act(resumeRun(site.admin, first));
+    await site.pass();
+    expect(site.working(second, resumed)).toEqual(['web1', '']);
+    await site.finish(second, 2);
+    expect(site.working(resumed)).toEqual(['web2']);
+  });
+
+  test('continues if the first has tolerated the failure', async () => {
+    const site = await Site.begin(planOf(limited('update', ', max_failures: 1')));
+    const [first, second] = [await site.start(), await site.start()];
+    await site.finish(first, 1, 'failed');
+    await site.finish(first, 1);
+    expect(site.working(second)).toEqual(['web1']);
+  });
+
+  test('for an approval stops for what has happened since its start, and only for that', async () => {
+    const site = await Site.begin(planOf(ask, loop));
+    const [first, second] = [await site.start(), await site.start()];
+    await site.approve(second);
+    await site.finish(second, 1, 'failed');
+    const third = await site.start();
+    await site.approve(first);
+    expect(await stopOf(site, first)).toBe(`${second.run} has left web1`);
+    await site.approve(third);
+    expect(site.working(third)).toEqual(['web1']);
+  });
+
+  test('stops although a run that was on the node earlier has ended later', async () => {
+    const site = await Site.begin(planOf(limited('canary'), ask, plain('report', 'db1')));
+    const first = await site.start({ parameters: { nodes: 'web1' } });
+    await site.finish(first, 1);
+    const second = await site.start({ parameters: { nodes: 'web1' } });
+    await site.approve(first);
+    const third = await site.start();
+    await site.cancel(second);
+    expect(await stopOf(site, first)).toBe(`${second.run} has left web1`);
+    expect(await stopOf(site, third)).toBe(`${second.run} has left web1`);
+  });
+});
+
+describe('with beside', () => {
+  test('a run neither waits nor holds up others, and nor does its resume', async () => {
+    const site = await Site.begin(planOf(loop));
+    const runs = [
+      await site.start({ beside: true }),
+      await site.start(),
+      await site.start({ beside: true }),
+    ] as const;
+    expect(site.working(...runs)).toEqual(['web1', 'web1', 'web1']);
+    expect(site.takeWarnings().filter((text) => text.includes('does not wait for it'))).toHaveLength(3);
+    await site.cancel(runs[2]);
+    const queued = await site.start();
+    await site.cancel(queued);
+    const resumed = await site.cluster.act(resumeRun(site.admin, runs[2]));
+    const freed = await site.cluster.act(resumeRun(site.admin, queued, { beside: true }));
+    await site.pass();
+    expect(site.working(resumed, freed)).toEqual(['web1', 'web1']);
+  });
+
+  test("so do a schedule's runs, which queue without it", async () => {
+    const site = await Site.begin(planOf(loop));
+    await site.start();
+    const nowMs = await site.cluster.act(site.admin.client.clock?.({}) ?? expect.unreachable());
+    const schedule = { plan: 'deploy', begins: { kind: 'once', atMs: nowMs + 3000 }, zone: 'UTC' } as const;
+    await site.cluster.act(addSchedule(site.admin, { ...schedule, name: 'free', beside: true }, nowMs));
+    await site.cluster.act(addSchedule(site.admin, { ...schedule, name: 'queued' }, nowMs));
+    await site.cluster.act(runSchedule(site.admin, 'free'));
+    await site.pass(5000);
+    expect(site.cluster.runs).toHaveLength(4);
+    expect(site.cluster.plans.nodes.orders).toHaveLength(3);
   });
 });
 
@@ -288,6 +496,17 @@ describe('nobody waits for', () => {
     await site.pass();
     expect(site.working(first, second)).toEqual(['db1', 'db1']);
     expect(site.takeWarnings()).toEqual([]);
+  });
+
+  test('a run of a plan without a limit, which the start names', async () => {
+    const site = await Site.begin(planOf(plain('build', 'web1')));
+    const [first, second] = [await site.start(), await site.start()];
+    expect(site.working(first, second)).toEqual(['web1', 'web1']);
+    expect(site.takeWarnings()).toEqual([
+      expect.stringContaining(
+        `run ${first.run} of this plan has not finished on web1, and this run does not wait`,
+      ),
+    ]);
   });
 
   test('a dry run, which waits for nobody either', async () => {
@@ -312,10 +531,12 @@ describe('nobody waits for', () => {
   test('a run that waits for an approval, which then waits itself', async () => {
     const site = await Site.begin(planOf('{ name: ask, approve: Go? }', loop));
     const [first, second] = [await site.start(), await site.start()];
-    expect(site.takeWarnings()).toEqual([]);
+    const third = await site.start();
+    await site.approve(third);
     await site.approve(second);
     await site.approve(first);
-    expect(site.working(first, second)).toEqual(['', 'web1']);
+    expect(site.working(first, second, third)).toEqual(['', '', 'web1']);
+    expect(await site.awaitedBy(second)).toEqual([third.run]);
     expect(await site.awaitedBy(first)).toEqual([second.run]);
   });
 
@@ -432,11 +653,39 @@ describe('the requester of a published plan', () => {
     const site = await begin();
     const [first, second] = [await request(site, 'eve'), await request(site, 'dev')];
     expect(site.takeWarnings()).toEqual([
-      expect.stringContaining(`run ${first.run} of this plan is rolling`),
+      expect.stringContaining(`run ${first.run} of this plan has not finished`),
     ]);
     expect(site.working(first, second)).toEqual(['web1', '']);
     await site.finish(first, 2);
     expect(site.working(first, second)).toEqual(['', 'web1']);
+  });
+
+  test('is warned of a half-way node in the preview, in the words of the start', async () => {
+    const site = await begin();
+    const first = await request(site, 'eve');
+    await site.cancel(first);
+    await site.cluster.act(previewPublished(site.cluster.as('dev'), { plan: 'deploy' }));
+    const warnings = site.takeWarnings();
+    expect(warnings).toEqual([
+      expect.stringContaining(`run ${first.run} of this plan has left web1 half-way`),
+    ]);
+    await request(site, 'dev');
+    expect(site.takeWarnings()).toEqual(warnings);
+  });
+
+  test('skips the queue only if the publisher says so', async () => {
+    const site = await begin();
+    const cancelled = await request(site, 'dev');
+    await site.cancel(cancelled);
+    const dev = site.cluster.as('dev');
+    const begins = { kind: 'again', calendar: '0 3 * * *' } as const;
+    const schedule = { name: 'own', plan: 'deploy', published: true, beside: true, begins, zone: 'UTC' };
+    await expect(site.cluster.act(resumeRun(dev, cancelled, { beside: true }))).rejects.toThrow(
+      'only the publisher',
+    );
+    await expect(site.cluster.act(addSchedule(dev, schedule, 0))).rejects.toThrow('only the publisher');
+    await site.cluster.act(publishPlans(site.admin, { plan: 'deploy', beside: true }));
+    expect(site.working(await request(site, 'eve'), await request(site, 'dev'))).toEqual(['web1', 'web1']);
   });
 
   test('sees the wait for a run from a file, whose orders they cannot read', async () => {

@@ -1,94 +1,128 @@
 /**
- * Judges the runs of one plan together, by the processes on their nodes: from the first process of a run's rollout until its last has
- * exited, no other run that rolls on one of its nodes starts a process of a rollout. The store is asked only which runs and orders are over.
+ * Judges the runs of one plan together, by their orders. If two runs share a node:
+ * - Their orders never interleave or overlap, except that others may go while a run waits for its approval.
+ * - The older one goes first, unless one of them has an approval.
+ * - If one ends with that node drained while the other is queued, the other gives no order.
  *
- * In the plans of `fleet/second-runs.ts`, the name of a step says to which rollout it belongs.
+ * Dry runs, runs with `beside`, and runs that may repair a node with a kept turn are exempt. In the plans of `fleet/second-runs.ts`, the
+ * steps `late…` follow the approval, and so does the cleanup.
  */
-import { parsePlanOrOrderKey, readPlanRun } from '../../../src/orchestration/plans/index.ts';
-import type { Change } from '../../../src/protocol/index.ts';
-import type { Work, WorkObserver } from '../fleet/work.ts';
+import { parsePlanOrOrderKey, readPlanRun, type PlanRun } from '../../../src/orchestration/plans/index.ts';
+import type { Change, Future } from '../../../src/protocol/index.ts';
 import type { ProgramWorld } from '../programs.ts';
 
 export const rolledPlanName = 'rolled';
 
-const rolloutOf = (stepOrOrder: string): string | undefined => /^(early|late)/.exec(stepOrOrder)?.[1];
+type Stretch = 'early' | 'late';
 
 interface Run {
+  readonly id: string;
   readonly nodes: readonly string[];
-  readonly stepsWithTurn: readonly string[];
-  /** By each rollout that has begun: the order with which another run has started since, if any. */
-  readonly intruders: Map<string, string | undefined>;
-  /** The keys of its orders whose processes are running, and have not been given up. */
-  readonly running: Set<string>;
+  readonly nodesWithTurn: readonly string[];
+  readonly hasApproval: boolean;
+  readonly startRevision: number;
+  /** By each stretch that has begun: the order that another run has given since, if any. */
+  readonly intruders: Map<Stretch, string | undefined>;
+  readonly openOrders: Set<string>;
+  isExempt: boolean;
+  end?: { readonly revision: number; readonly isOk: boolean };
 }
 
-export class SecondRunChecks implements WorkObserver {
+const textOf = ({ value = new Uint8Array() }: Future): string => new TextDecoder().decode(value);
+
+const runOf = (id: string, { plan, noop, beside }: PlanRun, startRevision: number): Run => ({
+  id,
+  nodes: plan.steps.filter(({ iteration }) => iteration === undefined).flatMap(({ targets }) => targets),
+  nodesWithTurn: plan.steps.filter(({ turn }) => turn !== undefined).flatMap(({ targets }) => targets),
+  hasApproval: plan.steps.some(({ name }) => name === 'ask'),
+  startRevision,
+  intruders: new Map(),
+  openOrders: new Set(),
+  isExempt: noop || beside === true,
+});
+
+export class SecondRunChecks {
   readonly #world: ProgramWorld;
-  /** Those in progress, by id. */
+  /** Those that are in progress or have open orders, by id. */
   readonly #runs = new Map<string, Run>();
-  readonly #closedOrders = new Set<string>();
   /** The nodes that keep their turn after a failure. */
   readonly #failedInTurn = new Set<string>();
+  /** By node: the run that has drained it, until it is enabled or another loop or limited step has been there. */
+  readonly #drainedBy = new Map<string, Run>();
 
   constructor(world: ProgramWorld) {
     this.#world = world;
   }
 
   applied(change: Change): void {
-    const holder = /^nodes\/([^/]+)\/turns\/[^/]+\/at_work$/.exec(change.key)?.[1] ?? '';
-    if (change.kind === 'future' && change.future.state === 'rejected') this.#failedInTurn.add(holder);
-    else this.#failedInTurn.delete(holder);
-    const part = parsePlanOrOrderKey(change.key);
-    if (part === undefined || change.kind !== 'future' || change.future.state === 'pending') return;
-    if (part.kind === 'result') this.#runs.delete(part.run);
-    // A run may come in to repair such a node, and is not judged any further.
-    if (part.kind === 'order' && this.#failedInTurn.has(part.node)) {
-      const steps = this.#runs.get(part.run)?.stepsWithTurn ?? [];
-      if (steps.some((step) => part.name.startsWith(`${step}.`))) this.#runs.delete(part.run);
-    }
-    if (part.kind === 'order_result') {
-      this.#closedOrders.add(part.order);
-      this.#runs.get(part.run)?.running.delete(part.order);
-    }
-    if (part.kind !== 'run' || part.plan !== rolledPlanName) return;
-    const read = readPlanRun(change.future.value ?? new Uint8Array());
-    if (!read.ok) return;
-    const rolling = read.value.plan.steps.filter(({ name }) => rolloutOf(name) !== undefined);
-    const nodes = rolling.flatMap(({ targets }) => targets);
-    const stepsWithTurn = rolling.filter(({ turn }) => turn !== undefined).map(({ name }) => name);
-    this.#runs.set(part.run, { nodes, stepsWithTurn, intruders: new Map(), running: new Set() });
-  }
-
-  started({ orders, isNoop }: Work): void {
-    for (const key of isNoop ? [] : orders) {
-      const [, , , id = '', name = ''] = key.split('/');
-      const [run, rollout] = [this.#runs.get(id), rolloutOf(name)];
-      if (run !== undefined && rollout !== undefined && !this.#closedOrders.has(key))
-        this.#judge(run, rollout, key);
+    const holder = /^nodes\/([^/]+)\/turns\/[^/]+\/at_work$/.exec(change.key)?.[1];
+    if (holder !== undefined && change.kind === 'future' && change.future.state === 'rejected')
+      this.#failedInTurn.add(holder);
+    else this.#failedInTurn.delete(holder ?? '');
+    if (change.kind === 'future' && change.future.state !== 'pending') this.#settled(change.future);
+    for (const run of this.#runs.values()) {
+      run.isExempt ||=
+        run.end === undefined && run.nodesWithTurn.some((node) => this.#failedInTurn.has(node));
+      if (run.end !== undefined && run.openOrders.size === 0) this.#runs.delete(run.id);
     }
   }
 
-  finished({ orders }: Work): void {
-    for (const { running } of this.#runs.values()) for (const key of orders) running.delete(key);
+  #settled(future: Future): void {
+    const part = parsePlanOrOrderKey(future.key);
+    if (part?.kind === 'run' && part.plan === rolledPlanName) {
+      const read = readPlanRun(future.value ?? new Uint8Array());
+      if (read.ok) this.#runs.set(part.run, runOf(part.run, read.value, future.revision));
+    }
+    const run = part && this.#runs.get(part.run);
+    if (part === undefined || run === undefined) return;
+    if (part.kind === 'result') {
+      run.end ??= { revision: future.revision, isOk: textOf(future).startsWith('{"outcome":"ok"') };
+      // It worked beside others, so it is unknown which was last on a node.
+      if (run.isExempt) for (const node of run.nodes) this.#drainedBy.delete(node);
+    } else if (part.kind === 'order') {
+      run.openOrders.add(future.key);
+      if (!run.isExempt)
+        this.#judge(run, /^(late|cleanup)/.test(part.name) && run.hasApproval ? 'late' : 'early', future.key);
+      if (/^(early|late)/.test(part.name)) this.#drainedBy.delete(part.node);
+    } else if (part.kind === 'order_result') {
+      run.openOrders.delete(part.order);
+      const isDrained = part.order.includes('.drain@')
+        ? /"outcome":"(un)?changed"/.test(textOf(future))
+        : part.order.includes('.enable@') && textOf(future).includes('"outcome":"failed"');
+      if (isDrained && run.end === undefined) this.#drainedBy.set(part.node, run);
+    }
   }
 
-  #judge(run: Run, rollout: string, key: string): void {
+  #judge(run: Run, stretch: Stretch, key: string): void {
     const { fail, operations } = this.#world;
-    const intruder = run.intruders.get(rollout);
-    if (intruder !== undefined) fail('second runs', `${intruder} ran in the middle of the rollout of ${key}`);
-    const isFirst = !run.intruders.has(rollout);
-    run.intruders.set(rollout, undefined);
-    run.running.add(key);
-    for (const other of this.#runs.values()) {
-      const [busy] = other.running;
-      if (other === run) continue;
-      if (!other.nodes.some((node) => run.nodes.includes(node))) {
-        if (busy !== undefined) operations.add('rollout beside one on other nodes');
-        continue;
-      }
-      if (isFirst) operations.add('rollout with a second run in progress');
-      if (busy !== undefined) fail('second runs', `${key} starts while ${busy} is running`);
-      for (const begun of other.intruders.keys()) other.intruders.set(begun, key);
+    const intruder = run.intruders.get(stretch);
+    if (intruder !== undefined)
+      fail('second runs', `${intruder} was given between ${key} and the order before it`);
+    if (!run.intruders.has(stretch)) this.#judgeDrainedNodes(run, key);
+    run.intruders.set(stretch, undefined);
+    const others = [...this.#runs.values()].filter((other) => other !== run && !other.isExempt);
+    const rivals = others.filter(({ nodes }) => nodes.some((node) => run.nodes.includes(node)));
+    if (others.some((other) => !rivals.includes(other) && other.openOrders.size > 0))
+      operations.add('order beside a run on other nodes');
+    if (rivals.length > 0)
+      operations.add(`order with ${rivals.length > 1 ? 'two more runs' : 'a second run'} in progress`);
+    for (const rival of rivals) {
+      const [open] = rival.openOrders;
+      if (open !== undefined) fail('second runs', `${key} was given while ${open} was open`);
+      if (rival.end === undefined && rival.startRevision < run.startRevision && !rival.hasApproval)
+        fail('second runs', `${key} has passed the older run ${rival.id}`);
+      for (const begun of rival.intruders.keys()) rival.intruders.set(begun, key);
+    }
+  }
+
+  #judgeDrainedNodes(run: Run, key: string): void {
+    for (const node of run.nodes) {
+      const last = this.#drainedBy.get(node);
+      if (last?.end?.isOk === false && !last.isExempt && last.end.revision > run.startRevision)
+        this.#world.fail(
+          'second runs',
+          `${key} was given although ${last.id} has since left ${node} drained`,
+        );
     }
   }
 }

@@ -37,13 +37,11 @@ export class Fleet {
     const observer: WorkObserver = {
       started: (work) => {
         this.#checks.started(work);
-        this.#secondRunChecks?.started(work);
         watcher?.started(work);
         this.#puppetSite?.puppet.started(work);
       },
       finished: (work) => {
         this.#checks.finished(work);
-        this.#secondRunChecks?.finished(work);
         this.#puppetSite?.puppet.finished(work);
       },
     };

@@ -47,27 +47,37 @@ const drawRolling = (random: Random, name: string, nodes: readonly string[], mor
     ...(random.chance(0.3) ? [work(name, nodes, { turn: turnName, wait_for_all: true, ...more })] : []),
   ]);
 
-/** The checks go by the names: the steps `early…` are one rollout, and `late…` another, behind an approval. */
+/** The checks go by the names: the steps `late…` follow an approval. Half of the runs keep to two nodes, so that a third can overlap both. */
 const drawRun = (random: Random, all: readonly string[]): PlanRun => {
-  const some = (): readonly string[] => random.shuffled(all).slice(0, random.whole(1, all.length));
+  const own = random.chance(0.5) ? random.shuffled(all).slice(0, random.whole(1, 2)) : all;
+  const some = (): readonly string[] => random.shuffled(own).slice(0, random.whole(1, own.length));
   const steps = [
-    ...(random.chance(0.3) ? [work('prepare', some())] : []),
+    ...(random.chance(0.6) ? [work('probe', some())] : []),
     drawRolling(random, 'early1', some()),
     ...(random.chance(0.2) ? [work('smoke', some())] : []),
-    ...(random.chance(0.4)
+    ...(random.chance(0.3)
       ? [drawRolling(random, 'early2', some(), random.chance(0.3) ? { require: [] } : {})]
       : []),
   ];
-  const above = steps.map(({ name }) => name);
-  if (random.chance(0.3))
+  if (random.chance(0.3)) {
+    // A pipeline asks first.
+    if (random.chance(0.4)) steps.length = 0;
+    const above = steps.map(({ name }) => name);
     steps.push({ name: 'ask', approve: 'Continue?', require: above }, drawRolling(random, 'late', some()));
+  }
+  if (random.chance(0.5)) steps.push(work('cleanup', some(), { always: true }));
   const one = {
     parameters: { node: { type: 'String' } },
     steps: [work('drain', '$node'), work('enable', '$node')],
   };
   const known = all.map((name) => ({ name, nodeRecord }));
   const plan = compiled({ [planName]: { timeout: forever, steps }, one }, known);
-  return { plan: { ...plan, name: rolledPlanName }, noop: random.chance(0.05), skip: [] };
+  return {
+    plan: { ...plan, name: rolledPlanName },
+    noop: random.chance(0.05),
+    skip: [],
+    ...(random.chance(0.05) && { beside: true }),
+  };
 };
 
 export class SecondRuns {

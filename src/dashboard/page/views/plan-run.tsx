@@ -155,6 +155,11 @@ function RunFacts({ view }: { readonly view: PlanRunView }): JSX.Element {
           </Fact>
         )}
         <Fact name="Run">{run}</Fact>
+        {view.waitsForRun !== undefined && (
+          <Fact name="Waits for">
+            <PageLink to={{ kind: 'plan-run', plan, run: view.waitsForRun }}>{view.waitsForRun}</PageLink>
+          </Fact>
+        )}
         {resumes !== undefined && (
           <Fact name="Resumes">
             <PageLink to={{ kind: 'plan-run', plan, run: resumes }}>{resumes}</PageLink>

@@ -71,7 +71,9 @@ export const healthyCounts = ({
   return {
     waits: [...allWaitIds].filter((id) => !blocked.waitIds.has(id)).length,
     runs: nodesRunningPuppet.filter(({ node }) => !blocked.nodes.has(node)).length,
-    plans: plans.runs.filter((run) => run.status === 'running' && symptomsOfRun(run).length === 0).length,
+    plans: plans.runs.filter(
+      (run) => ['running', 'waiting'].includes(run.status) && symptomsOfRun(run).length === 0,
+    ).length,
     nodes: goodNodes.filter(({ node }) => !failedNodes.has(node)).length,
     servers: facts.status?.members.filter((member) => problemOfServer(member) === undefined).length ?? 0,
   };

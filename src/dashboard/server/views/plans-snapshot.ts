@@ -7,6 +7,7 @@
 import { remainingWork, type RemainingStep } from '../../../orchestration/operations/index.ts';
 import { principalDisplayName, type TurnQueues } from '../../../orchestration/waits/index.ts';
 import {
+  awaitedRunIn,
   awaitsRecord,
   cancellationRecord,
   resumableRun,
@@ -35,7 +36,7 @@ export interface RunState {
   readonly requester: string;
   /** The steps that wait for approval. */
   readonly stepsAwaitingApproval: readonly string[];
-  /** 'running', `awaitingApproval`, or the outcome. */
+  /** 'running', 'waiting' (in the queue), `awaitingApproval`, or the outcome. */
   readonly status: string;
   /** The colour of the status. */
   readonly tone: StatusTone;
@@ -124,6 +125,7 @@ const waitsForTurns = ({ facts }: RunState): boolean =>
 const tones: Readonly<Record<string, StatusTone>> = {
   ok: 'good',
   running: 'busy',
+  waiting: 'waiting',
   cancelled: 'off',
   unknown: 'off',
   [awaitingApproval]: 'approval',
@@ -142,7 +144,8 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
   // The view is needed now only to find the steps that wait for approval.
   let view = mayNeedApproval ? planView(facts, nowMs) : undefined;
   const waitingStepNames = view?.steps.filter(({ asks }) => asks !== undefined).map(({ name }) => name) ?? [];
-  const status = facts.result?.outcome ?? (waitingStepNames.length > 0 ? awaitingApproval : 'running');
+  const activity = awaitedRunIn(facts.place) === undefined ? 'running' : 'waiting';
+  const status = facts.result?.outcome ?? (waitingStepNames.length > 0 ? awaitingApproval : activity);
   const workLeft = (): readonly RemainingStep[] | undefined => {
     const derived = awaitsRecord(resultFuture) ? cancellationRecord(facts, nowMs) : undefined;
     const finished = resumableRun(facts.id, runFuture, resultFuture, derived);

@@ -1,5 +1,6 @@
 /** The views of the list of plan runs, and of one run with its steps and targets. */
 import {
+  awaitedRunIn,
   withLoopsFolded,
   groupBoltRuns,
   triggerOf,
@@ -49,6 +50,11 @@ export const planRunsView = (
   };
 };
 
+const waitText = ({ place }: RunFacts): string | undefined => {
+  const id = awaitedRunIn(place);
+  return id === undefined ? undefined : `waiting for run ${id}`;
+};
+
 /** A run's `facts` are its parsed futures. `tone` selects the colour of its status, and `cause` says why it failed. */
 const runRow = ({ facts, title, tone, status, cause, startedBy }: RunState): PlanRunRow => ({
   id: facts.id,
@@ -57,7 +63,7 @@ const runRow = ({ facts, title, tone, status, cause, startedBy }: RunState): Pla
   run: facts.id,
   tone,
   status,
-  detail: cause,
+  detail: waitText(facts) ?? cause,
   parameters: parametersLine(facts),
   isNoop: facts.run.noop,
   ...(facts.endedAtMs !== undefined && { endedAtMs: facts.endedAtMs }),
@@ -128,6 +134,7 @@ export const planRunView = (
   const description = title === plan ? facts.run.plan.description : undefined;
   const times = new RunTimes(facts);
   const { publication, resumes } = facts.run;
+  const waitsForRun = awaitedRunIn(facts.place);
   const folded = new Map(withLoopsFolded(view().steps).map((step) => [step.name, step]));
   const steps = stepsOnPage(view().steps, expandedStepName).map((step) => folded.get(step.name) ?? step);
   const expandedStep = steps.find(({ name }) => name === expandedStepName);
@@ -150,6 +157,7 @@ export const planRunView = (
     ...(publication && { publication: versionAndCommitOf(publication) }),
     mayRunAgain: publication !== undefined && facts.result !== undefined && offers.mayStart(plan),
     ...(resumes && { resumes: resumes.run }),
+    ...(waitsForRun !== undefined && { waitsForRun }),
     steps: steps.map((step) => stepRow({ plans, offers }, state, times, step, steps.length)),
     ...(expandedStep && {
       targets: rowsInRange(expandedStep.targets, window, (target) => targetRow(target, expandedStep, times)),

@@ -3,7 +3,7 @@ import { jsonText } from '../../plans/index.ts';
 import type { Publication, TaskDescription } from '../../plans/index.ts';
 
 export interface Difference {
-  /** `plan NAME`, `task NAME`, `nodes`, `fixed parameters`, `publisher` or `signature`. */
+  /** `plan NAME`, `task NAME`, `nodes`, `fixed parameters`, `queue`, `publisher` or `signature`. */
   readonly what: string;
   /** Each starts with `-` for what is published, or with `+` for what would be. */
   readonly lines: readonly string[];
@@ -86,10 +86,11 @@ const taskLines = ({ files, metadata, aliases = {}, sums }: TaskDescription): re
 /** Everything that affects a run, as lines by section (`Difference.what`). The publication's commit and time are omitted. */
 const contentOf = (publication: Publication | undefined): ReadonlyMap<string, readonly string[]> => {
   if (publication === undefined) return new Map();
-  const { nodes = [], fixed, files, tasks } = publication;
+  const { nodes = [], fixed, beside, files, tasks } = publication;
   return new Map<string, readonly string[]>([
     ['nodes', nodes],
     ['fixed parameters', byName(fixed).map(([name, value]) => `${name}=${jsonText(value)}`)],
+    ['queue', beside ? ['beside'] : []],
     ...byName(files).map(([name, { text }]) => [`plan ${name}`, text.split('\n')] as const),
     ...byName(tasks).map(([name, task]) => [`task ${name}`, taskLines(task)] as const),
   ]);

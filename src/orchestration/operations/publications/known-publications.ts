@@ -37,6 +37,8 @@ export interface PublishedPlan {
   readonly fixed: Parameters;
   /** The selectors of the nodes that it may use. If absent, it may use the targets that the plan itself names. */
   readonly nodes?: readonly string[];
+  /** Its runs do not queue. */
+  readonly beside?: true;
   readonly signature?: ShownSignature;
 }
 
@@ -51,6 +53,12 @@ export const checkPublishedName = (plan: string): void => {
 export const notPublished = (plan: string): Error =>
   new OrchestrationError('not_found', `no plan ${plan} is published: see futurestore plan published`);
 
+export const besideIsPublishers = (plan: string): Error =>
+  new OrchestrationError(
+    'invalid_request',
+    `only the publisher of ${escapeForTerminal(plan)} can let its runs skip the queue, with plan publish --beside: omit --beside here`,
+  );
+
 /** Undefined if the future has no value, or one that this version of futurestore cannot read. */
 export const publicationIn = (future: Future | undefined): Publication | undefined => {
   const read = future?.value && readPublication(future.value);
@@ -59,7 +67,7 @@ export const publicationIn = (future: Future | undefined): Publication | undefin
 
 const publishedPlan = (
   { generation, producer }: Pick<Future, 'generation' | 'producer'>,
-  { plan, files, fixed, nodes, commit, publishedAtMs, signature }: Publication,
+  { plan, files, fixed, nodes, beside, commit, publishedAtMs, signature }: Publication,
 ): PublishedPlan => {
   const { file = plan, text = '' } = files[plan] ?? {};
   const { description, parameters } = readPlanHeader({ file, content: new TextEncoder().encode(text) });
@@ -73,6 +81,7 @@ const publishedPlan = (
     parameters: parameters.filter(({ name }) => !Object.hasOwn(fixed, name)),
     fixed,
     ...(nodes !== undefined && { nodes }),
+    ...(beside && { beside }),
     ...(signature !== undefined && { signature: shownSignature(signature) }),
   };
 };

@@ -38,6 +38,8 @@ export interface PublicationSettings {
   readonly fixed?: Parameters | undefined;
   /** Selectors. The plan can use no other node. */
   readonly nodes?: readonly string[] | undefined;
+  /** The plan's runs do not queue. */
+  readonly beside?: boolean | undefined;
   /** Default: the commit of the plan's directory, if it has one. */
   readonly commit?: string | undefined;
 }
@@ -185,6 +187,7 @@ export const preparePublication = async (
   const publication = {
     ...stored,
     ...settings,
+    ...(overrides.beside === true && { beside: true as const }),
     ...(commit !== undefined && { commit }),
     publishedAtMs: nowMs,
   };

@@ -82,6 +82,8 @@ const plansOf = ({ source }: OperationContext, request: PublishRequest): readonl
   }
   if (nodes !== undefined || Object.keys(fixed).length > 0)
     refuse(`${plan} is a directory: write the nodes and fixed parameters under publish in each plan`);
+  if (request.beside === true)
+    refuse(`${plan} is a directory: publish each plan that needs --beside by itself`);
   const publishable = directoryFiles.map((file) => source.open(file)).filter(hasPublishKeyword);
   const names = new Set<string>();
   for (const { name } of publishable) {

@@ -24,7 +24,7 @@ import type { Parameters, PlanRequest, RequestAnswer, RunPreview } from '../../p
 import { ownPrincipal, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { checkPositive, InvalidPlanError, OrchestrationError } from '../errors.ts';
-import { warnOfRunsBeside } from '../runs/other-runs.ts';
+import { warnInPreview, warnOfRunsBeside } from '../runs/other-runs.ts';
 import type { StartedRun } from '../runs/start.ts';
 import { checkPublishedName, findPublication } from './known-publications.ts';
 
@@ -321,10 +321,10 @@ export const startPublished = async (
   return started;
 };
 
-/** What `startPublished` would do now. It throws the same refusals, and starts nothing. */
+/** What `startPublished` would do now. It throws the same refusals, gives the same warnings, and starts nothing. */
 export const previewPublished = async (
   context: OperationContext,
-  { plan, parameters = {} }: Pick<StartPublishedRequest, 'plan' | 'parameters'>,
+  { plan, parameters = {}, noop }: Pick<StartPublishedRequest, 'plan' | 'parameters' | 'noop'>,
   { publishedAtMs }: ShownPublication = {},
 ): Promise<RunPreview> => {
   let preview: RunPreview | undefined;
@@ -334,6 +334,8 @@ export const previewPublished = async (
     // A later check is exact for a preview, and works with every leader. It also explains why the parameters no longer fit.
     await checkNotReplaced(context, plan, publishedAtMs);
   }
-  if (preview !== undefined) return preview;
-  throw new OrchestrationError('unreadable', 'the answer has no preview: upgrade all servers');
+  if (preview === undefined)
+    throw new OrchestrationError('unreadable', 'the answer has no preview: upgrade all servers');
+  if (noop !== true) await warnInPreview(context, plan, preview);
+  return preview;
 };

@@ -2,7 +2,6 @@
 import { hasErrorCode } from '../../../protocol/index.ts';
 import { planRunKey } from '../../../protocol/keys/index.ts';
 import { ownScope, parsePrincipal, type OwnPolicies } from '../../../protocol/scopes/index.ts';
-import type { PlanRun } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
 import { plansNamedIn } from '../publications/known-publications.ts';
 
@@ -17,7 +16,7 @@ const unknownRights: ListRights = { plans: ['*'], mayList: () => true };
 
 export const listRights = async (
   { client, timeoutMs }: OperationContext,
-  { plan }: PlanRun,
+  plan: string,
 ): Promise<ListRights> => {
   const rights = await client.rights?.({ timeoutMs }).catch((error: unknown) => {
     if (hasErrorCode(error, 'VERSION_NOT_SUPPORTED')) return undefined;
@@ -30,5 +29,5 @@ export const listRights = async (
   const mayList = (pattern: string): boolean => scope.allowsPattern('list', pattern);
   const mayListRuns = (name: string): boolean => mayList(planRunKey(name, '*'));
   if (mayListRuns('*')) return { plans: ['*'], mayList };
-  return { plans: [...new Set([plan.name, ...plansNamedIn(document)])].filter(mayListRuns), mayList };
+  return { plans: [...new Set([plan, ...plansNamedIn(document)])].filter(mayListRuns), mayList };
 };

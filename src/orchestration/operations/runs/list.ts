@@ -1,6 +1,12 @@
 /** Lists runs, with one summary each. */
+import { questionKey } from '../../../protocol/keys/index.ts';
+import { keyProblem } from '../../../protocol/scopes/index.ts';
 import {
   autoRerunPlanName,
+  awaitedRunIn,
+  isQueued,
+  placeStepOf,
+  readPlace,
   boltPlanName,
   groupBoltRuns,
   isAdHoc,
@@ -13,6 +19,7 @@ import type { Plan } from '../../plans/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
+import { ifAllowed } from '../reads.ts';
 import { visibleRuns } from './find-run.ts';
 import type { KnownRun } from './find-run.ts';
 
@@ -22,6 +29,8 @@ export interface ListedRun {
   readonly startedAt: string;
   /** Who has started it. */
   readonly by: string;
+  /** The run that this one is queued behind. */
+  readonly waitsForRun?: string;
   /** The next three are absent while the run is in progress. */
   readonly endedAt?: string;
   readonly outcome?: string;
@@ -31,14 +40,30 @@ export interface ListedRun {
 /** Outcomes and titles are in the futures' values. */
 const withValues = true;
 
-const listedRun = ({ plan, run, future, result }: KnownRun): ListedRun => {
+type RunWithWait = KnownRun & Pick<ListedRun, 'waitsForRun'>;
+
+const withWait = async ({ client, timeoutMs }: OperationContext, known: KnownRun): Promise<RunWithWait> => {
+  const { plan, run, future, result } = known;
+  const read = result === undefined && future.value !== undefined ? readPlanRun(future.value) : undefined;
+  if (read?.ok !== true || !isQueued(read.value)) return known;
+  const key = questionKey(plan, run, placeStepOf(read.value));
+  // Any client can write a run, even one with a step name that fits into no key.
+  const stored = keyProblem(key) === undefined ? await ifAllowed(client.get(key, { timeoutMs })) : undefined;
+  const waitsForRun = awaitedRunIn(readPlace(stored, future));
+  return waitsForRun === undefined ? known : { ...known, waitsForRun };
+};
+
+const runsWithWaits = async (context: OperationContext, plan: string): Promise<readonly RunWithWait[]> =>
+  Promise.all((await visibleRuns(context, plan, withValues)).map((run) => withWait(context, run)));
+
+const listedRun = ({ plan, run, future, result, waitsForRun }: RunWithWait): ListedRun => {
   const started = {
     plan,
     run,
     startedAt: new Date(future.changedAtMs).toISOString(),
     by: principalDisplayName(future.producer),
   };
-  if (result === undefined) return started;
+  if (result === undefined) return { ...started, ...(waitsForRun !== undefined && { waitsForRun }) };
   const read = readPlanResult(result.value ?? new Uint8Array());
   // A client can also cancel a run by rejecting its result. The result then has no value to read.
   const { outcome, cause } = read.ok
@@ -54,7 +79,7 @@ const listedRun = ({ plan, run, future, result }: KnownRun): ListedRun => {
 
 /** The newest first. Without `plan`: the runs of all plans. */
 export const listPlanRuns = async (context: OperationContext, plan = '*'): Promise<readonly ListedRun[]> =>
-  (await visibleRuns(context, plan, withValues)).map(listedRun);
+  (await runsWithWaits(context, plan)).map(listedRun);
 
 interface RunWithPlan {
   readonly summary: ListedRun;
@@ -69,7 +94,7 @@ interface Line {
   readonly title?: string | undefined;
 }
 
-const withCompiledPlan = (run: KnownRun): RunWithPlan => {
+const withCompiledPlan = (run: RunWithWait): RunWithPlan => {
   const read = run.future.value && readPlanRun(run.future.value);
   return { summary: listedRun(run), compiledPlan: read?.ok === true ? read.value.plan : undefined };
 };
@@ -103,7 +128,7 @@ const limitFrequentRuns = (context: OperationContext, lines: readonly Line[]): r
 
 /** Like `listPlanRuns`, but for display. When all plans are listed, the runs of each Bolt process share one line. */
 export const listShownRuns = async (context: OperationContext, name = '*'): Promise<readonly ListedRun[]> => {
-  const runs = (await visibleRuns(context, name, withValues)).map(withCompiledPlan);
+  const runs = (await runsWithWaits(context, name)).map(withCompiledPlan);
   if (name !== '*') return runs.map((run) => forDisplay({ run }));
   const lines = groupBoltRuns(runs, ({ summary, compiledPlan }) => ({
     plan: compiledPlan,

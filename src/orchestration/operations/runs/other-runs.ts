@@ -1,29 +1,46 @@
-/** Warns at the start of a run of what other runs are doing, or have left, on its nodes. It reads only what the user may read. */
+/**
+ * Warns before a run of what other runs are doing, or have left, on its nodes. It reads only what the user may read.
+ *
+ * No warning promises a wait, because the leader may be too old to queue. The run's status shows the wait that the leader has stored.
+ */
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { FuturestoreError, type Future } from '../../../protocol/index.ts';
 import { ordersOfRunPattern, planResultKey, planRunKey } from '../../../protocol/keys/index.ts';
 import {
-  areRivals,
   autoRerunPlanName,
   boltPlanName,
-  cancellationRecord,
-  cancelledResult,
-  isAdHoc,
-  isInsideRollout,
+  isOutcome,
+  isQueued,
+  LastRuns,
   nodeNamesText,
+  nodesOfRun,
+  planView,
   readRunFacts,
-  rolledNodes,
+  rolloutOfOrder,
   rolloutsOf,
 } from '../../plans/index.ts';
-import type { PlanResult, PlanRun, RunFacts } from '../../plans/index.ts';
-import { clusterTime, warn } from '../context.ts';
+import type { PlanRun, RunFacts, RunPreview } from '../../plans/index.ts';
+import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
+import { findPublication } from '../publications/known-publications.ts';
 import { ifAllowed, listAll } from '../reads.ts';
 import { listRuns, type KnownRun } from './find-run.ts';
 import { listRights, type ListRights } from './list-rights.ts';
 import type { RunAddress } from './followed-run.ts';
 
 type Reader = OperationContext & ListRights;
+
+/** What is known of the run that the warnings are for. Undefined nodes can be any. */
+interface NewRun {
+  readonly plan: string;
+  /** Set if it has already been stored. */
+  readonly id?: string | undefined;
+  readonly nodes: ReadonlySet<string> | undefined;
+  /** Those of its loops and limited steps. */
+  readonly rolledNodes: ReadonlySet<string> | undefined;
+  readonly mayQueue: boolean;
+  readonly resumes?: string | undefined;
+}
 
 /** The futures of the run and its result, as far as they exist and may be read. */
 const readRecords = async (
@@ -38,17 +55,15 @@ const readRecords = async (
 const factsIn = (futures: readonly Future[]): RunFacts | undefined =>
   readRunFacts(new Map(futures.map((future) => [future.key, future])));
 
-/** Undefined unless the run has a rollout on one of the nodes. The orders of a run that succeeded add nothing, and are not read. */
-const readRunOn = async (
+const readRun = async (
   context: Reader,
   address: RunAddress,
-  nodes: ReadonlySet<string>,
+  needsOrders: (facts: RunFacts) => boolean,
 ): Promise<RunFacts | undefined> => {
   const { client, timeoutMs } = context;
   const records = await readRecords(context, address);
   const facts = factsIn(records);
-  if (facts === undefined || sharedNodes(facts.run, nodes).size === 0) return undefined;
-  if (facts.result?.outcome === 'ok') return facts;
+  if (facts === undefined || !needsOrders(facts)) return facts;
   const patterns = [`${planRunKey(address.plan, address.run)}/**`, ordersOfRunPattern(address.run)];
   const rest = await Promise.all(
     patterns.filter(context.mayList).map((one) => listAll(client, one, { timeoutMs, values: true })),
@@ -56,96 +71,128 @@ const readRunOn = async (
   return factsIn([...records, ...rest.flat()]);
 };
 
-const sharedNodes = (run: PlanRun, nodes: ReadonlySet<string>): ReadonlySet<string> =>
-  new Set([...rolloutsOf(run).nodes].filter((node) => nodes.has(node)));
-
-const nodesOf = ({ plan, skip }: PlanRun): ReadonlySet<string> => {
-  const skipped = new Set(skip);
-  const steps = plan.steps.filter(
-    ({ name, noop, iteration }) => !noop && !skipped.has(name) && iteration === undefined,
-  );
-  return new Set(steps.flatMap(({ targets }) => targets));
+/** Of another plan's run, only the nodes of its loops and limited steps matter. */
+const sharedNodes = ({ plan, nodes }: NewRun, other: RunFacts): ReadonlySet<string> => {
+  const theirs = other.plan === plan ? nodesOfRun(other.run) : rolloutsOf(other.run).nodes;
+  return new Set([...theirs].filter((node) => nodes?.has(node) ?? true));
 };
 
-const rollingWarning = (run: PlanRun, other: RunFacts, nodes: ReadonlySet<string>): string => {
-  const [id, plan] = [escapeForTerminal(other.id), escapeForTerminal(other.plan)];
-  const where = nodeNamesText(sharedNodes(other.run, nodes));
-  return areRivals({ plan: run.plan.name, run }, other)
-    ? `run ${id} of this plan is rolling on ${where}, so this run's loops and limited steps wait for it, and then start even if it has failed: see futurestore plan status ${id}`
-    : `run ${id} of the plan ${plan} is rolling on ${where}, and this run does not wait for it: cancel one of them, unless both may take nodes out of service at once`;
+const isMidRollout = (facts: RunFacts): boolean => {
+  const { run, orders } = facts;
+  const begun = new Set([...orders.keys()].flatMap((key) => rolloutOfOrder(run, key) ?? []));
+  const { rolloutByStep } = rolloutsOf(run);
+  return planView(facts).steps.some(({ name, status }) => {
+    const rollout = rolloutByStep.get(name);
+    return rollout !== undefined && begun.has(rollout) && !isOutcome(status);
+  });
 };
 
-const warnOfRollingRuns = async (
+const unfinishedRunWarning = (run: NewRun, other: RunFacts): string | undefined => {
+  const nodes = sharedNodes(run, other);
+  if (nodes.size === 0 || other.result !== undefined) return undefined;
+  const [id, plan, where] = [
+    escapeForTerminal(other.id),
+    escapeForTerminal(other.plan),
+    nodeNamesText(nodes),
+  ];
+  if (other.plan !== run.plan)
+    return isMidRollout(other)
+      ? `run ${id} of the plan ${plan} is rolling on ${where}, and this run does not wait for it: cancel one of them, unless both may take nodes out of service at once`
+      : undefined;
+  return run.mayQueue && isQueued(other.run)
+    ? `run ${id} of this plan has not finished on ${where}: see futurestore plan status ${id}`
+    : `run ${id} of this plan has not finished on ${where}, and this run does not wait for it: cancel one of them, unless both may work at once`;
+};
+
+const warnOfUnfinishedRuns = async (
   context: Reader,
-  run: PlanRun,
+  run: NewRun,
   others: readonly KnownRun[],
 ): Promise<void> => {
   // Bolt and reruns have hundreds of runs, and none has a rollout.
   const open = others.filter(
     ({ plan, result }) => result === undefined && plan !== boltPlanName && plan !== autoRerunPlanName,
   );
-  if (open.length === 0) return;
-  const [nodes, nowMs] = [nodesOf(run), await clusterTime(context)];
-  for (const other of await Promise.all(open.map((address) => readRunOn(context, address, nodes))))
-    if (other !== undefined && isInsideRollout(other, nowMs))
-      warn(context, rollingWarning(run, other, nodes));
+  const needsOrders = (other: RunFacts): boolean =>
+    other.plan !== run.plan && sharedNodes(run, other).size > 0;
+  for (const other of await Promise.all(open.map((address) => readRun(context, address, needsOrders)))) {
+    const warning = other && unfinishedRunWarning(run, other);
+    if (warning !== undefined) warn(context, warning);
+  }
 };
-
-/** Where the run stands. The stored result of a cancellation may be out of date, so the orders are preferred. */
-const resultSoFar = (facts: RunFacts): PlanResult =>
-  cancellationRecord(facts, 0) ?? facts.result ?? cancelledResult(facts, '');
 
 const readsAtOnce = 25;
 
-/** For each node, the last run is the last one that has started on it: a run on other nodes repairs nothing. `runsOfPlan` is newest first. */
+const endOf = ({ result }: KnownRun): number => result?.changedAtMs ?? Number.MAX_SAFE_INTEGER;
+
 const warnOfHalfWayNodes = async (
   context: Reader,
-  run: PlanRun,
+  run: NewRun,
   runsOfPlan: readonly KnownRun[],
 ): Promise<void> => {
-  const remaining = new Set(rolloutsOf(run).nodes);
-  // A resumed run itself continues with the nodes that it inherits.
-  const resumedAt = runsOfPlan.findIndex((known) => known.run === run.resumes?.run);
-  const candidates = resumedAt < 0 ? runsOfPlan : runsOfPlan.slice(0, resumedAt);
-  const reads: (RunFacts | undefined)[] = [];
-  for (const [index, known] of candidates.entries()) {
-    if (remaining.size === 0) return;
-    // The last run usually answers for all nodes. A node that is new to the plan needs all others, which are read many at a time.
-    if (index === reads.length) {
-      const batch = candidates.slice(index, index + (index === 0 ? 1 : readsAtOnce));
-      reads.push(...(await Promise.all(batch.map((one) => readRunOn(context, one, remaining)))));
-    }
-    const facts = reads[index];
-    if (facts === undefined) continue;
-    const { begun, halfWay } = rolledNodes(facts.run, resultSoFar(facts));
-    const nodes = new Set([...halfWay].filter((node) => remaining.has(node)));
-    for (const node of begun) remaining.delete(node);
-    if (facts.result === undefined || nodes.size === 0) continue;
-    const id = escapeForTerminal(known.run);
+  const lastRuns = new LastRuns(run.rolledNodes, run.resumes);
+  const unread = runsOfPlan.toSorted((one, other) => endOf(other) - endOf(one));
+  // The last run usually answers for all nodes. A node that is new to the plan needs all others, which are read many at a time.
+  for (let count = 1; unread.length > 0; count = readsAtOnce) {
+    const batch = unread.splice(0, count).filter((known) => lastRuns.dependsOn(endOf(known)));
+    const reads = batch.map((known) => readRun(context, known, (facts) => lastRuns.needsOrdersOf(facts)));
+    for (const facts of await Promise.all(reads)) if (facts !== undefined) lastRuns.add(facts);
+  }
+  for (const left of lastRuns.leftHalfWay) {
+    const id = escapeForTerminal(left.run);
     warn(
       context,
-      `run ${id} of this plan has left ${nodeNamesText(nodes)} half-way, perhaps out of service, and this run may take other nodes out first: check futurestore plan status ${id}`,
+      `run ${id} of this plan has left ${nodeNamesText(left.nodes)} half-way, perhaps out of service, and this run may take other nodes out first: check futurestore plan status ${id}`,
     );
   }
 };
 
-/** `ownId` is set if the run has already been stored. */
-export const warnOfOtherRuns = async (
-  context: OperationContext,
-  run: PlanRun,
-  ownId?: string,
-): Promise<void> => {
-  if (run.noop || isAdHoc(run.plan)) return;
+const warnAbout = async (context: OperationContext, run: NewRun): Promise<void> => {
   const { client, timeoutMs } = context;
-  const reader = { ...context, ...(await listRights(context, run)) };
+  const reader = { ...context, ...(await listRights(context, run.plan)) };
   const lists = await Promise.all(reader.plans.map((plan) => listRuns(client, plan, { timeoutMs })));
-  const others = lists.flat().filter((other) => other.run !== ownId);
-  await warnOfRollingRuns(reader, run, others);
+  const others = lists.flat().filter((other) => other.run !== run.id);
+  await warnOfUnfinishedRuns(reader, run, others);
   await warnOfHalfWayNodes(
     reader,
     run,
-    others.filter(({ plan }) => plan === run.plan.name),
+    others.filter(({ plan }) => plan === run.plan),
   );
+};
+
+/** `id` is set if the run has already been stored. */
+export const warnOfOtherRuns = async (
+  context: OperationContext,
+  run: PlanRun,
+  id?: string,
+): Promise<void> => {
+  const nodes = nodesOfRun(run);
+  if (nodes.size === 0) return;
+  const rolledNodes = rolloutsOf(run).nodes;
+  await warnAbout(context, {
+    plan: run.plan.name,
+    id,
+    nodes,
+    rolledNodes,
+    mayQueue: isQueued(run),
+    resumes: run.resumes?.run,
+  });
+};
+
+/** The warnings that the start of a published plan would give. If the preview lacks some nodes, they are for all nodes of the other runs. */
+export const warnInPreview = async (
+  context: OperationContext,
+  plan: string,
+  preview: RunPreview,
+): Promise<void> => {
+  const nodes = preview.nodes.length < preview.nodeCount ? undefined : new Set(preview.nodes);
+  const published = await ifAllowed(findPublication(context, plan));
+  await warnAbout(context, {
+    plan,
+    nodes,
+    rolledNodes: nodes,
+    mayQueue: published?.publication.beside !== true,
+  });
 };
 
 /** For a run that the servers have started, whose nodes are known only now. A failed read must not hide that it has started. */

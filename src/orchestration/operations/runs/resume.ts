@@ -18,6 +18,7 @@ import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { knownNodes } from '../nodes/known-nodes.ts';
+import { besideIsPublishers } from '../publications/known-publications.ts';
 import { requestedRun, sendRequest } from '../publications/request.ts';
 import { readFinalResult } from './cancellation-record.ts';
 import type { RunAddress } from './followed-run.ts';
@@ -50,6 +51,8 @@ export interface ResumeRequest {
   readonly idempotencyKey?: string | undefined;
   /** No node starts later than this after the start of the new run. */
   readonly windowMs?: number | undefined;
+  /** As for a start. A run that was started with it keeps it anyway. */
+  readonly beside?: boolean | undefined;
   /** Called after all checks. If it throws, nothing starts. */
   readonly confirm?: (preview: ResumePreview) => Promise<void> | void;
 }
@@ -81,7 +84,7 @@ const refuseOutdated = (run: string, { value, result }: FinishedRun, stored: Fut
 export const resumeRun = async (
   context: OperationContext,
   { plan, run }: RunAddress,
-  { windowMs, idempotencyKey, confirm }: ResumeRequest = {},
+  { windowMs, idempotencyKey, beside, confirm }: ResumeRequest = {},
 ): Promise<StartedRun> => {
   const { client, timeoutMs } = context;
   const [runFuture, { future: resultFuture, derived }] = await Promise.all([
@@ -96,10 +99,11 @@ export const resumeRun = async (
       'invalid_request',
       `run ${run} is not a run of a published plan, so it cannot be resumed with an idempotency key: omit the key`,
     );
+  if (beside === true && earlierRun.publication !== undefined) throw besideIsPublishers(plan);
   refuseSigned(earlierRun.plan.steps);
   if (derived !== undefined && earlierRun.publication !== undefined)
     refuseOutdated(run, finished, resultFuture);
-  const newRun = resumedRun(earlierRun, run, result, producer);
+  const newRun = resumedRun(beside === true ? { ...earlierRun, beside } : earlierRun, run, result, producer);
   const preview = {
     startedBy: principalDisplayName(producer),
     isOwn: producer === client.state.server?.principal,

@@ -141,6 +141,8 @@ export interface StartRequest extends PlanRequest {
   /** Skips all steps before this one. */
   readonly from?: string | undefined;
   readonly skip?: readonly string[] | undefined;
+  /** The run neither waits for other runs of the plan, nor holds them up. */
+  readonly beside?: boolean | undefined;
   /** No node starts later than this after the start of the run. */
   readonly windowMs?: number | undefined;
 }
@@ -185,8 +187,9 @@ export const startPlan = async (context: OperationContext, request: StartRequest
   refuseUnknownResults({ plan: prepared.plan, noop, skip });
   const plan = await withPayloads(context, prepared);
   const { known, warnings } = prepared;
+  const run = { plan, noop, skip, ...(request.beside === true && { beside: true as const }) };
   return {
-    ...(await launchRun(context, { plan, noop, skip }, { known, windowMs, isLocal: true })),
+    ...(await launchRun(context, run, { known, windowMs, isLocal: true })),
     warnings,
   };
 };

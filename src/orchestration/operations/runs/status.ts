@@ -2,6 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { anySignal } from '../../../lib/signals/index.ts';
+import { awaitedRunIn } from '../../plans/index.ts';
 import type { PlanResult, PlanView, RunFacts, StepView } from '../../plans/index.ts';
 import { clusterClock } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -39,6 +40,8 @@ export interface RunStatus extends RunAddress {
   readonly noop: boolean;
   /** The run that this one continues. */
   readonly resumes?: string;
+  /** The run that this one is queued behind. */
+  readonly waitsForRun?: string;
   /** Cluster time, in milliseconds since 1970. */
   readonly startedAtMs: number;
   /** The next three are undefined while it is running. */
@@ -51,11 +54,13 @@ export interface RunStatus extends RunAddress {
 const statusOf = (followed: FollowedRun): RunStatus => {
   const { facts, view } = stateOfRun(followed);
   const { address, endedAtMs } = followed;
+  const waitsForRun = awaitedRunIn(facts.place);
   return {
     plan: address.plan,
     run: address.run,
     noop: facts.run.noop,
     ...(facts.run.resumes && { resumes: facts.run.resumes.run }),
+    ...(waitsForRun !== undefined && { waitsForRun }),
     startedAtMs: facts.startedAtMs,
     endedAtMs,
     outcome: view.result?.outcome,

@@ -26,7 +26,7 @@ import { fetchSelectorData } from '../nodes/selection.ts';
 import { recordPlan } from '../plans/record-plan.ts';
 import { stepSummary } from '../plans/step-summary.ts';
 import type { StepSummary } from '../plans/step-summary.ts';
-import { findPublication } from '../publications/known-publications.ts';
+import { besideIsPublishers, findPublication } from '../publications/known-publications.ts';
 import { previewPublished, startPublished } from '../publications/request.ts';
 import { ifAllowed } from '../reads.ts';
 import { launchRun } from '../runs/start.ts';
@@ -48,6 +48,8 @@ export interface ScheduleRequest {
   /** No node starts later than this after the scheduled time. */
   readonly windowMs?: number;
   readonly noop?: boolean;
+  /** Its runs do not queue. For a published plan, the publisher decides that. */
+  readonly beside?: boolean;
   /** It may replace a schedule of the same name. */
   readonly replace?: boolean;
 }
@@ -96,12 +98,18 @@ const newSchedule = async (context: OperationContext, request: ScheduleRequest):
   const { parameters = {}, noop = false, begins, zone, windowMs } = request;
   const settings = { parameters, noop, begins, zone, ...(windowMs !== undefined && { windowMs }) };
   if (request.published === true) {
+    if (request.beside === true) throw besideIsPublishers(request.plan);
     const reference = await publishedPlanReference(context, request);
     return { ...reference, ...settings };
   }
   const allNodes = await knownNodes(context.client, context.timeoutMs);
   const copy = await copiedPlan(context, request, allNodes);
-  const schedule = { ...copy, ...settings, ...requirementsOf(copy, parameters) };
+  const schedule = {
+    ...copy,
+    ...settings,
+    ...(request.beside === true && { beside: true as const }),
+    ...requirementsOf(copy, parameters),
+  };
   // Only to verify that the stored copy can run.
   await compileSchedule(context, schedule, allNodes);
   return schedule;
@@ -173,18 +181,31 @@ export const runSchedule = async (
   if (schedule.published === true) {
     if (confirm === undefined) return startPublished(context, schedule);
     const shown = await ifAllowed(findPublication(context, schedule.plan));
-    await confirmPublished(context, schedule, (steps) => confirm({ ...author, steps }));
-    return startPublished(context, schedule, { publishedAtMs: shown?.publication.publishedAtMs });
+    const once = withoutRepeatedNotices(context);
+    await confirmPublished(once, schedule, (steps) => confirm({ ...author, steps }));
+    return startPublished(once, schedule, { publishedAtMs: shown?.publication.publishedAtMs });
   }
   const allNodes = await knownNodes(client, timeoutMs);
   const plan = await compileWithCurrentTasks(context, schedule, allNodes);
-  const { noop, windowMs } = schedule;
+  const { noop, beside, windowMs } = schedule;
   const preview = { ...author, steps: listedSteps(plan.steps).map(stepSummary) };
   return launchRun(
     context,
-    { plan, noop, skip: [] },
+    { plan, noop, skip: [], ...(beside && { beside }) },
     { known: allNodes, windowMs, beforeStart: () => confirm?.(preview) },
   );
+};
+
+/** The preview and the start give the same warnings. */
+const withoutRepeatedNotices = (context: OperationContext): OperationContext => {
+  const given = new Set<string>();
+  return {
+    ...context,
+    notify: (notice) => {
+      if (!given.has(notice.text)) context.notify(notice);
+      given.add(notice.text);
+    },
+  };
 };
 
 /** Only the servers can compile a published plan, so the steps come from their preview. */

@@ -35,9 +35,9 @@ import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import { actorOf, missingRight } from '../runtime/rights.ts';
 import { packageDeletions } from './package-deletions.ts';
-import { questionWrites, rerunWaitWrites } from './question-writes.ts';
-import type { RivalRuns } from './rival-runs.ts';
+import { placeWrites, questionWrites, rerunWaitWrites } from './question-writes.ts';
 import { isSettled } from './run-index.ts';
+import type { RunQueue } from './run-queue.ts';
 import { runsInAnyQueue } from './run-turns.ts';
 import { RunWriter, type RunWriterContext } from './run-writer.ts';
 import {
@@ -52,7 +52,7 @@ import {
 export interface RunContext extends RunWriterContext, Pick<JobContext, 'driver' | 'policies'> {
   /** The queues of the turns: cluster-wide semaphores for which targets wait. */
   readonly turns: TurnQueues;
-  readonly rivals: RivalRuns;
+  readonly queue: RunQueue;
   /** Returns the reason if the limits refuse another run with this many targets. `producer` is the user who started it. */
   readonly limitRefusal: (producer: string, targets: number) => string | undefined;
   /** Waits for the job's next round of decisions. */
@@ -88,7 +88,6 @@ const cannotRun = (problem: string): PlanResult => ({
 
 export class ActiveRun {
   readonly records = new RunRecords();
-  changeCount = 0;
   readonly #context: RunContext;
   readonly #writer: RunWriter;
   /** An error from parsing one of the run's futures. The next `decide` fails the run with it. */
@@ -115,6 +114,14 @@ export class ActiveRun {
   /** The number of targets that count towards the limits. Undefined unless the run is admitted, in progress, and allowed to write. */
   get countedTargets(): number | undefined {
     return this.hasFinished || this.#writer.wasBlocked ? undefined : this.#admittedTargetCount;
+  }
+
+  get isStuck(): boolean {
+    return this.#writer.isStuck;
+  }
+
+  get mayStorePlace(): boolean {
+    return this.#writer.mayStorePlace;
   }
 
   get planName(): string {
@@ -160,7 +167,6 @@ export class ActiveRun {
       this.#readError = error;
     }
     this.#workLeft = undefined;
-    this.changeCount += 1;
     this.observeRevision(revision);
   }
 
@@ -189,7 +195,6 @@ export class ActiveRun {
   }
 
   decide(input: DecisionInput): RunDecision {
-    this.#context.rivals.reset(this);
     // The run's own future holds the compiled plan.
     const { run: runFuture, duplicateRuns } = this.records;
     if (runFuture === undefined) return { writes: [], isLast: true };
@@ -235,21 +240,20 @@ export class ActiveRun {
       if (overLimit !== undefined) return failure(`the run was refused: ${overLimit}`);
     }
 
-    const { decision, writes: rivalWrites } = this.#context.rivals.decide(
-      this,
-      facts,
-      input.nowMs,
-      (waitsForRun) => this.#askEngine({ ...facts, waitsForRun }, input),
+    const ruling = this.#context.queue.decide(this, facts, input.nowMs, (known) =>
+      this.#askEngine(known, input),
     );
+    if (ruling === undefined) return { writes: [] };
+    const { decision, place } = ruling;
     if (this.#continuesAfter(decision)) {
       const denial = this.#checkPermissionsOnce(runFuture, facts);
       if (denial !== undefined) return failure(denial);
     }
     return {
       writes: [
+        ...placeWrites(this.records, facts, place),
         ...this.#questionWrites(facts, decision),
         ...rerunWaitWrites(this.records, facts, decision),
-        ...rivalWrites,
         ...decisionWrites(runFuture, facts, decision),
         ...this.#recordWrites(runFuture, facts, decision, input.nowMs),
       ],

@@ -4,10 +4,18 @@
  * A step can have an approval rule, which says who must approve. Each answer to such a step is judged once, and added to the question.
  */
 import { questionKey } from '../../../protocol/keys/index.ts';
-import { questionWrite, approvalRuleOf, rerunWaitWrite, withNextAnswer } from '../../plans/index.ts';
+import {
+  questionWrite,
+  approvalRuleOf,
+  placeStepOf,
+  placeWrite,
+  rerunWaitWrite,
+  withNextAnswer,
+} from '../../plans/index.ts';
 import type {
   Decision,
   EligibilityContext,
+  QueuePlace,
   RunFacts,
   RunRecords,
   Step,
@@ -61,6 +69,18 @@ export const questionWrites = (
     const operations = [questionWrite(key, run.records.questionFutureOf(step.name), next)];
     return { kind: writeKindFor(step), operations };
   });
+
+/** A run's place in the queue is stored like a question too. */
+export const placeWrites = (
+  records: RunRecords,
+  { plan, id, run }: RunFacts,
+  place: QueuePlace | undefined,
+): readonly RunWrite[] => {
+  if (place === undefined) return [];
+  const step = placeStepOf(run);
+  const operation = placeWrite(questionKey(plan, id, step), records.questionFutureOf(step), place);
+  return [{ kind: 'place', operations: [operation] }];
+};
 
 /** Starts waits for reruns, or times them out. Their records are stored like questions, and never after the run has finished. */
 export const rerunWaitWrites = (

@@ -5,7 +5,7 @@
  * `nodes/`, and only their total size and age are kept.
  */
 import { withoutValue } from '../../../protocol/index.ts';
-import { ordersOfNodePattern, runRecordsPattern } from '../../../protocol/keys/index.ts';
+import { ordersOfNodePattern, planResultKey, runRecordsPattern } from '../../../protocol/keys/index.ts';
 import {
   awaitsRecord,
   cancellationIn,
@@ -124,6 +124,13 @@ export class RunIndex {
 
   all(): readonly IndexedRun[] {
     return [...this.#runs.values()];
+  }
+
+  hasRunEndedSince(plan: string, revision: number): boolean {
+    return this.all().some(
+      ({ id, records: { result } }) =>
+        isSettled(result) && result.revision > revision && result.key === planResultKey(plan, id),
+    );
   }
 
   dropEmpty(): void {

@@ -3,8 +3,8 @@
  * run, given the run's futures (`records`).
  *
  * Each write has a kind: `orders` issues orders, `order_results` cancels them or times them out, `turn` ends the use of a turn, `result`
- * finishes the run, `record` says where a cancelled run stood, `duplicate` fails another run with the same id, `fence` stops a rival, and
- * `notice` announces a wait. Writes have the permissions of the user who started the run, so any of them can be refused.
+ * finishes the run, `record` says where a cancelled run stood, `duplicate` fails another run with the same id, `place` is for the queue, and
+ * `notice` announces an approval. Writes have the permissions of the user who started the run, so any of them can be refused.
  */
 import type { Future, Operation, WriteResult } from '../../../protocol/index.ts';
 import {
@@ -29,9 +29,10 @@ const retryMs = 500;
 const retryRefusedMs = 60_000;
 
 export interface RunWriterContext extends Pick<JobContext, 'logger'> {
-  readonly store: Pick<StoreClient, 'get' | 'write'>;
+  readonly store: Pick<StoreClient, 'get' | 'write' | 'writeAsServer'>;
   /** Whether the runs job is in its pause between two rounds of decisions, so that no new decision is possible yet. */
   readonly isPausing: () => boolean;
+  readonly onStuck: () => void;
 }
 
 export class RunWriter {
@@ -42,7 +43,9 @@ export class RunWriter {
   #expectedResultRevision: number | undefined;
   #mayWriteNotices = true;
   #mayWriteRecord = true;
+  #mayStorePlace = true;
   #wasBlocked = false;
+  #isStuck = false;
 
   constructor(context: RunWriterContext, records: RunRecords) {
     this.#context = context;
@@ -59,6 +62,15 @@ export class RunWriter {
     return this.#wasBlocked;
   }
 
+  /** Like `wasBlocked`, but false again once the run has been able to give orders. */
+  get isStuck(): boolean {
+    return this.#isStuck;
+  }
+
+  get mayStorePlace(): boolean {
+    return this.#mayStorePlace;
+  }
+
   /** False after a refusal. A resume then derives the record itself. */
   get mayWriteRecord(): boolean {
     return this.#mayWriteRecord;
@@ -69,7 +81,9 @@ export class RunWriter {
    * changes, or undefined if there was nothing to send.
    */
   *send(decided: readonly RunWrite[]): Coroutine<number | undefined> {
-    const writes = decided.filter(({ kind }) => kind !== 'notice' || this.#mayWriteNotices);
+    const writes = decided.filter(
+      ({ kind }) => (kind !== 'notice' || this.#mayWriteNotices) && (kind !== 'place' || this.#mayStorePlace),
+    );
     if (writes.length === 0) return undefined;
     const { result } = this.#records;
     this.#expectedResultRevision = result?.revision;
@@ -83,16 +97,17 @@ export class RunWriter {
   *#sendWhile(writes: readonly RunWrite[], shouldContinue: () => boolean): Coroutine<number> {
     let delayMs = 0;
     for (const [index, write] of writes.entries()) {
-      // A fence serves only the writes behind it, and a new decision would repeat it.
-      if (index > 0 && writes[index - 1]?.kind !== 'fence' && !shouldContinue()) return 0;
+      if (index > 0 && !shouldContinue()) return 0;
       const outcome = yield* this.#write(write);
-      if (outcome === undefined || (write.kind === 'fence' && outcome.kind === 'refused')) continue;
+      if (outcome === undefined) continue;
       if (write.kind === 'order_results' && outcome.failure.code === 'PERMISSION_DENIED') {
         yield* this.#stopOrdersAsNodes(write);
         delayMs = retryRefusedMs;
       } else if (write.kind === 'notice' && outcome.kind === 'refused') {
         // The run works without notices, so stop trying.
         this.#mayWriteNotices = false;
+      } else if (write.kind === 'place' && outcome.kind === 'refused') {
+        this.#mayStorePlace = false;
       } else if (write.kind === 'record' && outcome.kind === 'refused') {
         this.#mayWriteRecord = false;
       } else if (outcome.kind === 'refused') {
@@ -111,10 +126,11 @@ export class RunWriter {
   *#write(write: RunWrite): Coroutine<FailedWrite | undefined> {
     const { run } = this.#records;
     if (run === undefined) return undefined;
-    const outcome = yield* this.#context.store.write(
-      write.actor ?? actorOf(run),
-      this.#guardedOperations(run, write),
-    );
+    const { store } = this.#context;
+    const guarded = this.#guardedOperations(run, write);
+    let outcome = yield* store.write(write.actor ?? actorOf(run), guarded);
+    // A user who may start runs need not have access to their approvals, among which the place is stored. No value in it is the user's.
+    if (write.kind === 'place' && outcome.kind === 'refused') outcome = yield* store.writeAsServer(guarded);
     if (outcome.kind === 'written') {
       this.#recordRevisions(write, outcome.result);
       return undefined;
@@ -128,11 +144,11 @@ export class RunWriter {
   }
 
   /**
-   * Makes writes of kind `orders` and `result` conditional on the run's result being unchanged since the decision. So no order follows the
+   * Makes writes of kind `orders`, `place` and `result` conditional on the run's result being unchanged since the decision. So no order follows the
    * end of the run, and if two servers believe that they lead, one has to decide again.
    */
   #guardedOperations(run: Future, { kind, operations }: RunWrite): readonly Operation[] {
-    if (kind !== 'orders' && kind !== 'result') return operations;
+    if (kind !== 'orders' && kind !== 'place' && kind !== 'result') return operations;
     const revision = this.#expectedResultRevision;
     if (kind === 'result')
       return operations.map((operation) => ({ ...operation, preconditions: unchangedSince(revision) }));
@@ -142,12 +158,11 @@ export class RunWriter {
   }
 
   #recordRevisions({ kind }: RunWrite, { results }: WriteResult): void {
-    // A fence changes another run's key, whose revision this run never observes.
-    if (kind === 'fence') return;
     for (const { unchanged, revision } of results)
       if (!unchanged) this.#writtenRevision = Math.max(this.#writtenRevision, revision);
     // The first operation was the guard, which redeclared the run's result.
-    if (kind === 'orders') this.#expectedResultRevision = results[0]?.revision;
+    if (kind === 'orders' || kind === 'place') this.#expectedResultRevision = results[0]?.revision;
+    if (kind === 'orders') this.#isStuck = false;
   }
 
   /** The run's user has lost permission. The orders must still stop, so their results are written with their nodes' permissions. */
@@ -177,6 +192,8 @@ export class RunWriter {
         `could not finish a run: ${problem}`,
       );
     this.#wasBlocked = true;
+    this.#isStuck = true;
+    this.#context.onStuck();
     // If the run's result is refused, the run has to stay open, but its nodes can still be stopped.
     const cancellations = kind === 'result' ? cancelOpenOrders(orders, problem) : [];
     return (yield* this.#sendWhile(cancellations, () => true)) || retryRefusedMs;

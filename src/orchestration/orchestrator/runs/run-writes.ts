@@ -43,9 +43,9 @@ export interface RunWrite {
     | 'record'
     /** Fails another plan's run with the same id. */
     | 'duplicate'
-    /** Makes a rival decide again before it issues orders (`rival-runs.ts`). */
-    | 'fence'
-    /** Announces a wait for another run, or for an approval without a rule about who approves. The run works even if this is refused. */
+    /** Stores the run's place in the queue (`run-queue.ts`), on the same condition as `orders`. */
+    | 'place'
+    /** Announces an approval without a rule about who approves. The run works even if this is refused. */
     | 'notice';
   readonly operations: readonly Operation[];
   /** Whose permissions the write has. By default, those of the user who started the run. */

@@ -26,10 +26,10 @@ import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';
 import { actorOf, type Actor } from '../runtime/rights.ts';
 import { ActiveRun, type DecisionInput, type RunContext } from './active-run.ts';
 import { writeAsNodes } from './node-writes.ts';
-import { RivalRuns } from './rival-runs.ts';
 import { RunCleaner } from './run-cleaner.ts';
 import { RunClock } from './run-clock.ts';
 import { RunLoader } from './run-loader.ts';
+import { RunQueue } from './run-queue.ts';
 import { orphanedTurnCleanup, runsInAnyQueue, runsInQueue } from './run-turns.ts';
 
 const anyOrder = orderKey('*', '*', '*');
@@ -64,10 +64,7 @@ export class RunsJob implements Job {
   readonly #loader: RunLoader;
   readonly #cleaner: RunCleaner;
   readonly #turns = new TurnQueues();
-  readonly #rivals = new RivalRuns({
-    all: () => this.#loader.runs.values(),
-    isCompleteFor: (plan) => this.#loader.hasAllRunsOf(plan),
-  });
+  readonly #queue: RunQueue;
   /** The runs that wait for the next round, and how to resume each. */
   readonly #dueRuns = new Map<ActiveRun, (input: DecisionInput) => void>();
   #isPausing = false;
@@ -76,14 +73,22 @@ export class RunsJob implements Job {
     this.#context = context;
     this.#onRunsChanged = onRunsChanged;
     this.#clock = new RunClock(context);
+    this.#queue = new RunQueue({
+      ...context,
+      turns: this.#turns,
+      loadedRuns: () => this.#loader.runs.values(),
+      isCompleteFor: (plan) => this.#loader.hasAllRunsOf(plan),
+      hasRunEndedSince: (plan, revision) => this.#loader.index.hasRunEndedSince(plan, revision),
+    });
     const runContext: RunContext = {
       ...context,
       turns: this.#turns,
-      rivals: this.#rivals,
+      queue: this.#queue,
       limitRefusal: (producer, targets) => this.#limitRefusal(producer, targets),
       nextRound: (run) => this.#nextRound(run),
       markClockStale: () => this.#clock.markStale(),
       isPausing: () => this.#isPausing,
+      onStuck: () => this.#queue.wakeReleased(this.#clock.nowMs),
     };
     this.#loader = new RunLoader({
       ...context,
@@ -155,7 +160,7 @@ export class RunsJob implements Job {
     for (const id of runsInAnyQueue(this.#turns)) this.#loader.enqueue(id);
     yield* this.#loader.drainQueue();
     yield* this.#loader.surveyFinishedRuns();
-    this.#rivals.wakeReleased(this.#clock.nowMs);
+    this.#queue.wakeReleased(this.#clock.nowMs);
     yield* this.#cleaner.cleanPeriodically();
   }
 
@@ -191,7 +196,7 @@ export class RunsJob implements Job {
     // The time since which nodes have been able to reach this leader. They get time to reconnect before their orders time out.
     const reachableSinceMs = this.#clock.updateReachableSince(nowMs);
     for (const resume of due) resume({ nowMs, reachableSinceMs, offline });
-    this.#rivals.wakeReleased(nowMs);
+    this.#queue.wakeReleased(nowMs);
   }
 
   #unload(id: string): void {

@@ -10,17 +10,17 @@
  */
 import { interruptsRelay, withdrawnResult, type Order, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, Step } from '../plan.ts';
-import { cleanupTimeMs } from './cleanups.ts';
+import { cleanupTimeMs, unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
 import { OrderBuilder, purposeOf, type NewOrder } from './order-builder.ts';
 import { preparedRun } from './prepared-run.ts';
+import { placeRenewedEachMs } from './queue-place.ts';
 import { rerunWaitChanges, type RerunWaitChange } from './rerun-waits.ts';
 import { interruptedResult, resultOf } from './result.ts';
 import type { UnclaimedOrder } from './rolling.ts';
-import { targetBehindRival } from './rollout-hold.ts';
 import { failsPlan, isBlockedByWindow } from './rules.ts';
-import { isInProgress, runStateAt, runStateOf } from './run-state.ts';
+import { isInProgress, runStateAt, runStateOf, timeoutAtMs } from './run-state.ts';
 import type { RunState, StepState } from './step-state.ts';
 import { turnMoves, type TurnMove } from './turns.ts';
 import * as words from './words.ts';
@@ -35,6 +35,8 @@ export interface Decision {
   readonly ordersToEnd: readonly EndedOrder[];
   /** The approval steps that wait for answers. Absent if there are none. */
   readonly asking?: readonly Step[];
+  /** Nothing is in progress but approvals outside loops, so the run holds up no other. */
+  readonly isAtApproval?: true;
   /** The waits for reruns that start or time out. Absent if there are none. */
   readonly rerunWaits?: readonly RerunWaitChange[];
   /** Set if the run is finished. */
@@ -76,14 +78,14 @@ const memberReviewMs = 5000;
  * leader.
  */
 export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decision => {
-  const { result, run, startedAtMs } = facts;
+  const { result, run } = facts;
   if (result !== undefined) return cleanUpFinishedRun(facts, result);
   const state = runStateAt(facts, nowMs);
   if (state.problem !== undefined) return finishWith(resultOf(state, 'failed', state.problem));
 
   const { currentSteps } = state;
   const { timeoutMs } = run.plan;
-  const isTimedOut = nowMs >= startedAtMs + timeoutMs;
+  const isTimedOut = nowMs >= timeoutAtMs(facts, nowMs);
   const isWindowClosed = nowMs >= (run.untilMs ?? Infinity);
   const isCutShortByWindow = isWindowClosed && currentSteps.some(isCutShortByItsWindow);
   const areAllStepsFinished = currentSteps.every(({ outcome }) => outcome !== undefined);
@@ -94,20 +96,20 @@ export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decis
     const failure = failureOf(state);
     return finishWith(resultOf(state, failure === undefined ? 'ok' : 'failed', failure));
   }
-  if (isWindowClosed && !currentSteps.some(isInProgress)) return finishWith(resultAfterWindow(facts));
+  if (isWindowClosed && !currentSteps.some(isInProgress) && !waitsToCleanUp(facts, state))
+    return finishWith(resultAfterWindow(facts));
 
-  if (nowMs >= lastMomentOf(facts))
-    return finishWith(interruptedResult(state, 'timed_out', withAwaitedRun(timeoutCause, state)));
+  if (nowMs >= lastMomentOf(facts, nowMs))
+    return finishWith(interruptedResult(state, 'timed_out', timeoutCause));
   const decision = advanceRun(facts, state, { nowMs, leaderSinceMs });
   return isTimedOut ? withOnlyCleanupsRunning(facts, decision, timeoutCause) : decision;
 };
 
 const finishWith = (result: PlanResult): Decision => ({ orders: [], ordersToEnd: [], turns: [], result });
 
-const withAwaitedRun = (cause: string, { currentSteps }: RunState): string => {
-  const held = currentSteps.map(targetBehindRival).find((target) => target !== undefined);
-  return held === undefined ? cause : `${cause}: it was ${held.reason ?? ''}`;
-};
+/** A waiting run that has given no order has nothing to clean up. */
+const waitsToCleanUp = ({ hold, orders }: RunFacts, state: RunState): boolean =>
+  hold !== undefined && orders.size > 0 && unfinishedCleanups(state).length > 0;
 
 const isCutShortByItsWindow = (state: StepState): boolean =>
   state.reason === words.windowClosed ||
@@ -117,8 +119,8 @@ const wasStoppedFor = (cause: string, state: StepState): boolean =>
   [state, ...state.targets.list].some(({ reason }) => reason?.includes(cause));
 
 /** When the run ends, whatever is still in progress. */
-export const lastMomentOf = ({ run, id, startedAtMs }: RunFacts): number =>
-  startedAtMs + run.plan.timeoutMs + (preparedRun(run, id).hasCleanups ? cleanupTimeMs : 0);
+const lastMomentOf = (facts: RunFacts, nowMs: number): number =>
+  timeoutAtMs(facts, nowMs) + (preparedRun(facts.run, facts.id).hasCleanups ? cleanupTimeMs : 0);
 
 /** After the plan's timeout: ends all open orders, except those of cleanups. */
 const withOnlyCleanupsRunning = (
@@ -139,11 +141,15 @@ const withOnlyCleanupsRunning = (
 
 /** The result of a run whose window closed before all targets had started. Unless a step failed, the run counts as timed out. */
 const resultAfterWindow = (facts: RunFacts): PlanResult => {
-  const state = runStateOf({ ...facts, window: 'closed' });
+  const state = runStateOf({ ...facts, window: 'closed', hold: undefined });
   const hasFailed = stepsThatFailPlan(state).some(({ outcome }) => outcome !== 'skipped');
   const result = hasFailed
     ? resultOf(state, 'failed', failureOf(state))
-    : resultOf(state, 'timed_out', words.windowClosedTooEarly);
+    : resultOf(
+        state,
+        'timed_out',
+        words.withAwaitedRun(words.windowClosedTooEarly, facts.place?.waitsForRun),
+      );
   return { ...result, isUnfinished: true };
 };
 
@@ -209,14 +215,20 @@ const advanceRun = (facts: RunFacts, state: RunState, times: DecisionTimes): Dec
     turns: usesTurns(facts) ? turnMoves(facts, state.steps) : [],
     wakeAtMs,
     ...(asking.length > 0 && { asking }),
+    ...(asking.length > 0 && onlyAsks(facts, steps) && { isAtApproval: true }),
     ...(rerunWaits.length > 0 && { rerunWaits }),
   };
 };
 
-/** When the plan times out or its window closes, whichever comes next. */
+const onlyAsks = ({ orders }: RunFacts, steps: readonly StepState[]): boolean =>
+  steps.filter(isInProgress).every(({ step, asks }) => asks !== undefined && step.iteration === undefined) &&
+  [...orders.values()].every(({ result }) => result !== undefined);
+
+/** When the plan times out or its window closes, whichever comes next. A waiting run does not time out. */
 const nextRunDeadlineMs = (facts: RunFacts, nowMs: number): number => {
-  const { run, startedAtMs } = facts;
-  const deadlines = [startedAtMs + run.plan.timeoutMs, run.untilMs ?? Infinity, lastMomentOf(facts)];
+  const { run, hold } = facts;
+  const own = hold ? [nowMs + placeRenewedEachMs] : [timeoutAtMs(facts, nowMs), lastMomentOf(facts, nowMs)];
+  const deadlines = [...own, run.untilMs ?? Infinity];
   return Math.min(...deadlines.filter((atMs) => atMs > nowMs));
 };
 

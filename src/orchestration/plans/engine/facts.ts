@@ -6,6 +6,7 @@ import type { Question } from '../approvals/questions.ts';
 import type { Order } from '../orders/order.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
 import type { OrderState } from './order-state.ts';
+import type { QueuePlace } from './queue-place.ts';
 import type { RerunWait } from './rerun-wait-record.ts';
 
 export interface RunFacts {
@@ -33,14 +34,25 @@ export interface RunFacts {
   readonly turns?: Pick<TurnQueues, 'get'>;
   /** The nodes whose relays are disconnected. Only the orchestrator sets it, for steps that limit how many nodes may be down at once. */
   readonly offline?: ReadonlySet<string> | undefined;
-  /** The run that must leave its rollout before this one's loops and limited steps start further nodes (`rollouts.ts`). */
-  readonly waitsForRun?: string | undefined;
+  /** Absent unless the run is in progress, and has waited in the queue or stood aside. */
+  readonly place?: QueuePlace | undefined;
+  /** Set while the run waits for another. Viewers derive it from `place`, and the orchestrator from the other runs. */
+  readonly hold?: Hold | undefined;
+}
+
+/** A waiting run starts no target, except those that are listed as free. */
+export interface Hold {
+  /** The id of the run that it waits for. */
+  readonly run: string;
+  readonly freeSteps?: ReadonlySet<string>;
+  /** By step. */
+  readonly freeNodes?: ReadonlyMap<string, ReadonlySet<string>>;
 }
 
 /** The subset of the facts from which a run's state is derived. `plan check` synthesises these. */
 export interface StateFacts extends Pick<
   RunFacts,
-  'run' | 'id' | 'turns' | 'offline' | 'questions' | 'waitsForRun'
+  'run' | 'id' | 'turns' | 'offline' | 'questions' | 'hold'
 > {
   /** Set once the run's maintenance window, in which it may start work, has passed. */
   readonly window?: ClosedWindow | undefined;

@@ -10,7 +10,6 @@ import type { StateFacts } from './facts.ts';
 import { passedOverNodes, type PassedOver } from './passed-over.ts';
 import { iterationState, idleSteps, type IterationState, type StatesOf } from './iteration-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
-import { stateBehindRival } from './rollout-hold.ts';
 import { admissionOf } from './rules.ts';
 import type { LoopProgress, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
@@ -27,7 +26,7 @@ import * as words from './words.ts';
 interface LoopContext {
   /** The state of all nodes, if the earlier steps keep the whole loop from starting. */
   readonly stateAtGate: TargetState | undefined;
-  /** The node's state if it is skipped, for example because an earlier step has tolerated its failure. */
+  /** The node's state if it cannot start, for example because an earlier step has tolerated its failure. */
   readonly stateOfNode: (node: string) => TargetState | undefined;
   readonly earlier: ReadonlyMap<string, StepState>;
   readonly statesOf: StatesOf;
@@ -123,7 +122,6 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
       if (admission.kind === 'never') blockedState = skippedState(admission.reason);
       else if (isTimedOut) blockedState = skippedState(words.planTimedOut(facts.run.plan.timeoutMs));
       else if (admission.kind === 'later') blockedState = waitingState(admission.reason);
-      else blockedState = stateBehindRival(facts, prepared, iteration.node);
     }
     if (blockedState === undefined) include(iteration, stateOf(iteration));
     else states[iteration.index] = blockedState;

@@ -22,9 +22,9 @@ import type { Plan, PlanResult, PlanRun, Step } from '../plan.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
 import type { Approval, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';
+import { unlimitedAmong } from './queue.ts';
+import { placeStepOf, readPlace, type QueuePlace } from './queue-place.ts';
 import { readRerunWait, type RerunWait } from './rerun-wait-record.ts';
-import { readAwaitedRun } from './rollout-wait-record.ts';
-import { rolloutsOf } from './rollouts.ts';
 import * as words from './words.ts';
 
 /** Reads the futures below `plans/PLAN/runs/RUN` and the run's orders. Undefined if the run is missing or unreadable. */
@@ -69,9 +69,10 @@ export class RunRecords {
   readonly #plans = new Map<string, PlanFutures>();
   /** The futures of the plan whose run was written first. */
   #owningPlan: PlanFutures | undefined;
-  /** These two are caches, which `set` clears. */
+  /** These three are caches, which `set` clears. */
   #parsedRun: RecordReadResult<PlanRun> | undefined;
   #parsedResult: RunEnd | undefined;
+  #parsedPlace: { readonly place: QueuePlace | undefined } | undefined;
 
   /** Records a change. `part` is the parsed key, which says what part of the run has changed. `future` is undefined if it was deleted. */
   set(part: ParsedPlanOrOrderKey, future: Future | undefined): void {
@@ -85,6 +86,7 @@ export class RunRecords {
       this.#parsedRun = undefined;
     }
     this.#parsedResult = undefined;
+    this.#parsedPlace = undefined;
   }
 
   #setPlanFuture(part: ParsedPlanKey, future: Future | undefined): void {
@@ -168,7 +170,7 @@ export class RunRecords {
       orders: this.#orders.facts,
       ...this.#approvalFacts(run, parsed.value),
       ...this.#rerunWaitFacts(run, parsed.value),
-      ...this.#rivalFacts(parsed.value),
+      ...this.#queueFacts(parsed.value),
     };
   }
 
@@ -180,11 +182,20 @@ export class RunRecords {
     return { plan, id: parsePlanKey(run.key)?.run ?? '', run: parsed.value };
   }
 
-  #rivalFacts(run: PlanRun): Pick<RunFacts, 'waitsForRun'> {
-    if (this.#owningPlan?.approvals.size === 0 || this.#parsedResult?.result !== undefined) return {};
-    const future = this.questionFutureOf(rolloutsOf(run).steps[0]?.name ?? '');
-    const waitsForRun = readAwaitedRun(future);
-    return waitsForRun === undefined ? {} : { waitsForRun };
+  /** The run's place in the queue, without the cost of `facts`. */
+  get place(): QueuePlace | undefined {
+    const { run, approvals } = this.#owningPlan ?? {};
+    const parsed = approvals?.size === 0 ? undefined : this.#readRun();
+    if (run === undefined || parsed?.ok !== true) return undefined;
+    this.#parsedPlace ??= { place: readPlace(this.questionFutureOf(placeStepOf(parsed.value)), run) };
+    return this.#parsedPlace.place;
+  }
+
+  #queueFacts(run: PlanRun): Pick<RunFacts, 'place' | 'hold'> {
+    const place = this.#parsedResult?.result === undefined ? this.place : undefined;
+    if (place?.waitsForRun === undefined) return place === undefined ? {} : { place };
+    const free = place.state === 'partly_waiting' && { freeSteps: unlimitedAmong(run, run.plan.steps) };
+    return { place, hold: { run: place.waitsForRun, ...free } };
   }
 
   #rerunWaitFacts(run: Future, { plan }: PlanRun): Pick<RunFacts, 'rerunWaits'> {

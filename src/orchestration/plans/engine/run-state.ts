@@ -49,13 +49,19 @@ import {
 } from './unstarted-targets.ts';
 import * as words from './words.ts';
 
+type Clock = Pick<RunFacts, 'run' | 'startedAtMs' | 'place'>;
+
+/** When the plan times out. The timeout stands still while the run waits in the queue. */
+export const timeoutAtMs = ({ run, startedAtMs, place }: Clock, nowMs: number): number =>
+  startedAtMs + run.plan.timeoutMs + (place?.waitedMs ?? 0) + Math.max(0, nowMs - (place?.sinceMs ?? nowMs));
+
 /** The state at the given cluster time. After `untilMs`, the run's maintenance window is over, and no more targets start. */
-export const runStateAt = (facts: StateFacts & Pick<RunFacts, 'startedAtMs'>, nowMs: number): RunState => {
-  const { plan, untilMs = Infinity } = facts.run;
+export const runStateAt = (facts: StateFacts & Clock, nowMs: number): RunState => {
+  const { untilMs = Infinity } = facts.run;
   const window = nowMs < untilMs ? undefined : 'closing';
   const { hasCleanups } = preparedRun(facts.run, facts.id);
   if (!hasCleanups) return runStateOf({ ...facts, window });
-  const isTimedOut = nowMs >= facts.startedAtMs + plan.timeoutMs;
+  const isTimedOut = nowMs >= timeoutAtMs(facts, nowMs);
   const state = runStateOf({ ...facts, window, isTimedOut });
   // Cleanups wait until the steps above have ended, which the steps that the window blocks do only when it is `closed`.
   const isClosed =
@@ -114,6 +120,7 @@ const stepStateOf = (
   const gates = new Gates(
     inclusion.kind === 'unknown' ? waitsFor(words.waitsForStep(inclusion.step)) : cleanupGate(step, needs),
     needs,
+    queueGates(facts, step),
   );
   const state = { step, needs, isExcluded: false, withheldBy, mayBeExcluded: inclusion.kind === 'unknown' };
   if (inclusion.kind === 'out') {
@@ -135,10 +142,10 @@ const stepStateOf = (
       ...state,
       targets: noTargets,
       hasQueue: false,
-      ...progressWithoutTargets(facts, step, gates.of()),
+      ...progressWithoutTargets(facts, step, gates.inQueue(gates.of())),
     };
   // A loop waits for the earlier steps as a whole, so that its nodes start in order. It skips a node whose failure they have tolerated.
-  const stateOfNode = (node: string): TargetState | undefined => stateAt(gates.of(node));
+  const stateOfNode = (node: string): TargetState | undefined => stateAt(gates.inQueue(gates.of(node), node));
   return {
     ...state,
     ...loopProgress(facts, prepared, { stateAtGate: stateAt(gates.of()), stateOfNode, earlier, statesOf }),
@@ -231,6 +238,16 @@ type Gate =
 const open: Gate = { kind: 'open' };
 const waitsFor = (reason: string): Gate => ({ kind: 'waits', reason, state: waitingState(reason) });
 
+/**
+ * A waiting run starts nothing outside its loops, and so lets no node enter one. It may still ask for an approval, which is no order.
+ */
+const queueGates = ({ hold }: StateFacts, { name, iteration, work }: Step): ((node: string) => Gate) => {
+  const isFree = iteration !== undefined || work.kind === 'approve' || hold?.freeSteps?.has(name) === true;
+  if (hold === undefined || isFree) return () => open;
+  const gate = waitsFor(words.waitsForRun(hold.run));
+  return (node) => (hold.freeNodes?.get(name)?.has(node) === true ? open : gate);
+};
+
 interface GatesOfNeed {
   readonly need: ResolvedNeed;
   /** For a target that depends on the earlier step as a whole. */
@@ -243,8 +260,10 @@ interface GatesOfNeed {
 class Gates {
   readonly #condition: Gate;
   readonly #needs: readonly GatesOfNeed[];
+  readonly #queue: (node: string) => Gate;
 
-  constructor(condition: Gate, needs: readonly ResolvedNeed[]) {
+  constructor(condition: Gate, needs: readonly ResolvedNeed[], queue: (node: string) => Gate) {
+    this.#queue = queue;
     this.#condition = condition;
     this.#needs = needs.map((need) => ({
       need,
@@ -265,6 +284,11 @@ class Gates {
       if (combined.kind === 'open') combined = gate;
     }
     return combined;
+  }
+
+  /** The queue's gate comes last, so that a waiting run still skips what a failure or a refusal rules out. */
+  inQueue(gate: Gate, node = ''): Gate {
+    return gate.kind === 'open' ? this.#queue(node) : gate;
   }
 }
 
@@ -385,7 +409,7 @@ const targetsBeforeAdmission = (
       return state;
     }
 
-    const gate = advancesPerTarget(step) ? gates.of(node) : gates.of();
+    const gate = gates.inQueue(advancesPerTarget(step) ? gates.of(node) : gates.of(), node);
     if (gate.kind === 'closed') {
       // A skipped target also counts towards the step's failure limit.
       failed += 1;
@@ -403,9 +427,6 @@ const targetsBeforeAdmission = (
   return { states, newTargets, withdrawn, running, failed };
 };
 
-/** Whether the step is in progress: a target is running or kept from starting by a turn or a rival, or an approval or a wait is pending. */
+/** Whether the step is in progress: a target is running or kept from starting by a turn, or an approval or a wait is pending. */
 export const isInProgress = ({ targets, asks, awaitsReruns, outcome }: StepState): boolean =>
-  outcome === undefined &&
-  (asks !== undefined ||
-    awaitsReruns === true ||
-    targets.list.some((target) => isActive(target) || target.waitsForRun !== undefined));
+  outcome === undefined && (asks !== undefined || awaitsReruns === true || targets.list.some(isActive));

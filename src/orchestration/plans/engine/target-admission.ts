@@ -10,7 +10,6 @@ import type { Step } from '../plan.ts';
 import type { StateFacts } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import { isRolling, RollingMembers, type Probe, type UnclaimedOrder } from './rolling.ts';
-import { stateBehindRival } from './rollout-hold.ts';
 import { admissionOf, concurrencyOf, overtakenMaxOf, type Admission } from './rules.ts';
 import type { EarlierTargets } from './step-values.ts';
 import type { TargetState } from './target-state.ts';
@@ -54,7 +53,6 @@ interface AdmissionResult {
 /** An instance serves one call of `admitAll`. */
 export class TargetAdmission {
   readonly #facts: StateFacts;
-  readonly #prepared: PreparedStep;
   readonly #step: Step;
   readonly #firstOrderKeys: readonly string[];
   readonly #earlier: EarlierTargets;
@@ -79,7 +77,6 @@ export class TargetAdmission {
     const { states, newTargets, withdrawn, running, failed } = targets;
     const { step, firstOrders } = prepared;
     this.#facts = facts;
-    this.#prepared = prepared;
     this.#step = step;
     this.#firstOrderKeys = firstOrders;
     this.#earlier = earlier;
@@ -168,16 +165,10 @@ export class TargetAdmission {
     }
   }
 
-  /** Gives the target a concurrency slot, unless another run is rolling. It may still have to wait for its turn, or for probes. */
+  /** Gives the target a concurrency slot. It may still have to wait for its turn, or for probes. */
   #admit(index: number, readyState: TargetState): void {
     const { states, failed } = this.#targets;
     const node = this.#nodeAt(index);
-    const behindRival = stateBehindRival(this.#facts, this.#prepared, node);
-    if (behindRival !== undefined) {
-      this.#admission = { kind: 'later', reason: behindRival.reason ?? '' };
-      states[index] = this.#blockedState = behindRival;
-      return;
-    }
     const state = stateWithTurn(this.#facts, this.#step, node, readyState);
     const waitsForTurn = state.next === undefined;
     // Probe the members only once the target holds its turn, because the wait for that can be long.

@@ -48,8 +48,6 @@ export interface TargetState {
   readonly turn?: 'ask' | 'asked' | 'held_up';
   /** The step takes nodes down a few at a time, and this one starts only when the others are known to be healthy. */
   readonly awaitsMembers?: true;
-  /** It would start now, but for this run of the same plan. */
-  readonly waitsForRun?: string;
   /** It has failed because the node did not start an order. */
   readonly neverBegun?: true;
   /** It is `unchanged` without an order, because one of the step's comparisons is false. */

@@ -6,10 +6,10 @@ import { cancellationRecord } from '../runs/cancellation.ts';
 import type { PlanView, StepView, TargetView } from '../runs/view.ts';
 import type { RunFacts } from './facts.ts';
 import { outcomeOfUnfinished, stepResult } from './result.ts';
-import { targetBehindRival } from './rollout-hold.ts';
 import { runStateAt } from './run-state.ts';
 import type { StepState } from './step-state.ts';
 import type { TargetState } from './target-state.ts';
+import { waitsForRun } from './words.ts';
 
 /** The steps of a loop's finished and queued nodes keep their states, so their views need not be built again. */
 const liveViews = new WeakMap<StepState, StepView>();
@@ -67,7 +67,8 @@ const viewOfOwnWork = (facts: RunFacts, nowMs: number): PlanView => {
       if (state === undefined)
         return { ...identityOf(step), status: 'waiting', reason: problem, targets: [] };
       const view = liveViews.get(state) ?? liveStepView(state);
-      if (step.iteration !== undefined) liveViews.set(state, view);
+      if (step.iteration === undefined) return withAwaitedRun(view, facts.hold?.run);
+      liveViews.set(state, view);
       return view;
     }),
   };
@@ -79,8 +80,13 @@ const identityOf = (step: Step): Pick<StepView, 'name' | 'isLoop' | 'iteration'>
   return isLoop(step) ? { name, isLoop: true } : { name };
 };
 
-const rivalFields = (held: TargetState | undefined): Pick<StepView, 'reason' | 'waitsForRun'> =>
-  held?.waitsForRun === undefined ? {} : { reason: held.reason ?? '', waitsForRun: held.waitsForRun };
+/** Marks a step that would start now, but for the run ahead. */
+const withAwaitedRun = (view: StepView, id: string | undefined): StepView => {
+  if (id === undefined) return view;
+  const reason = waitsForRun(id);
+  const isHeld = view.reason === reason || view.targets.some((target) => target.reason === reason);
+  return isHeld ? { ...view, reason, waitsForRun: id } : view;
+};
 
 /** `asks` is the prompt of an approval step that is waiting for an answer. */
 const liveStepView = ({ step, targets, hasStarted, outcome, reason, asks }: StepState): StepView => ({
@@ -88,7 +94,6 @@ const liveStepView = ({ step, targets, hasStarted, outcome, reason, asks }: Step
   status: outcome ?? (hasStarted ? 'working' : 'waiting'),
   ...(reason !== undefined && { reason }),
   ...(asks !== undefined && { asks }),
-  ...(step.iteration === undefined && rivalFields(targetBehindRival({ step, targets }))),
   targets: targets.list.map((target, index) => {
     const view = targetView(step.targets[index] ?? '', target, target.status, target.reason);
     return target.step === undefined ? view : { ...view, step: target.step };

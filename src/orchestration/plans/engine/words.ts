@@ -6,6 +6,7 @@
 import { shortened } from '../../../lib/values/index.ts';
 import { formatDuration } from '../../../protocol/index.ts';
 import type { PlanTurn } from '../../../protocol/waiting/index.ts';
+import { nodeNamesText } from '../nodes/node-names.ts';
 import type { Order, Outcome } from '../orders/order.ts';
 import { stepsNamedBy, type Comparison, type Condition, type PlanResult, type Step } from '../plan.ts';
 
@@ -119,10 +120,16 @@ export const windowClosedTooEarly = "the run's window closed before all nodes ha
 
 export const waitsForStepOnNode = (step: string): string => `waiting for step ${step} on this node`;
 export const waitsForStep = (step: string): string => `waiting for step ${step}`;
-/** Stands for a run's id while a leader has yet to find out which runs are rolling. */
-export const unknownRun = '';
 export const waitsForRun = (id: string): string =>
-  `waiting for ${id === unknownRun ? 'another run' : `run ${id}`}, which is rolling out this plan on the same nodes`;
+  `waiting for run ${id}, which is ahead with this plan on the same nodes`;
+export const withAwaitedRun = (cause: string, id: string | undefined): string =>
+  id === undefined ? cause : `${cause}: it was waiting for run ${id}`;
+export const stoppedForHalfWayNodes = (
+  runs: readonly { readonly run: string; readonly nodes: ReadonlySet<string> }[],
+): string => {
+  const left = runs.map(({ run, nodes }) => `run ${run} has left ${nodeNamesText(nodes)} half-way`);
+  return `${left.join(', and ')}, perhaps out of service, so this run stopped before it took other nodes out: put them back in service or resume that run, and then resume this one`;
+};
 export const isAtStep = (step: string): string => `at step ${step}`;
 export const leftHalfWayAt = (step: string): string => `left half-way at step ${step}`;
 const repairByHand = 'put it back in service, and start a new run';

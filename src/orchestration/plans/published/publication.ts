@@ -32,6 +32,8 @@ export interface Publication extends StoredPlan {
   readonly fixed: Parameters;
   /** Selectors. The plan is compiled as if no other node existed. Absent: only the plan's own targets limit it. */
   readonly nodes?: readonly string[];
+  /** Its runs do not queue. No request can set this. */
+  readonly beside?: true;
   /** The version control commit of the plan's files. */
   readonly commit?: string;
   /** Cluster time. It also makes each publication differ from the last: the store would ignore an equal value, and keep the old author. */

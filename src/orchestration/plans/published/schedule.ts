@@ -11,6 +11,8 @@ export interface Schedule extends StoredPlan {
   /** Unparsed, as the user typed them. */
   readonly parameters: Readonly<Record<string, string>>;
   readonly noop: boolean;
+  /** Its runs do not queue. Ignored for a published plan. */
+  readonly beside?: true;
   readonly begins: ScheduleTiming;
   /** The time zone for the calendar and for display, such as 'Europe/Berlin'. */
   readonly zone: string;

@@ -46,6 +46,7 @@ export const featureForms = {
   signed_plans: 'two_spaces',
   streams: 'two_spaces',
   always: 'requires',
+  beside: 'requires',
   for_each: 'requires',
   kept_order: 'requires',
   unknown_results: 'requires',
@@ -253,6 +254,7 @@ const runRule = fields<PlanRun>({
   plan: fields({ name: noFeature, description: noFeature, steps: each(stepRule), timeoutMs: noFeature }),
   noop: noFeature,
   skip: noFeature,
+  beside: needsFeature('beside'),
   // The fields after `done` need no feature, because they are stored inside it.
   resumes: fields({
     run: noFeature,

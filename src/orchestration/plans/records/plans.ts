@@ -133,6 +133,7 @@ const planRun = strictObject({
   }),
   noop: yesOrNo,
   skip: nameList,
+  beside: flag,
   // The run that this one resumes, and by step, the targets that have already succeeded.
   resumes: optional(strictObject({ run: segment, done: dictionary(nameList) })),
   // Other users whom approval rules treat as having requested the run.

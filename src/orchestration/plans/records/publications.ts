@@ -7,6 +7,7 @@ import {
   byKind,
   checked,
   dictionary,
+  flag,
   list,
   object,
   oneOf,
@@ -36,6 +37,7 @@ const publication = strictObject({
   fixed: parameters,
   // Selectors for the nodes that the plan may use.
   nodes: optional(list(text, 1)),
+  beside: flag,
   commit: optional(text),
   publishedAtMs: integerFromZero,
   signature: optional(planSignature),

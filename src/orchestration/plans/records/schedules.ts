@@ -23,6 +23,7 @@ const schedule = strictObject({
   requires: optional(list(oneOf(newerKeywords))),
   parameters: dictionary(text),
   noop: yesOrNo,
+  beside: flag,
   begins: byKind<ScheduleTiming>({
     once: strictObject({ kind: oneOf(['once']), atMs: integerFromZero }),
     again: strictObject({ kind: oneOf(['again']), calendar: text }),

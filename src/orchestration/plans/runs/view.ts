@@ -37,7 +37,7 @@ export interface StepView {
   readonly reason?: string;
   /** The question of an approval step, while it waits for an answer. */
   readonly asks?: string;
-  /** The id of another run of the plan, while the step waits for that run to leave its rollout. */
+  /** The id of another run of the plan, while the step would start but for that run. */
   readonly waitsForRun?: string;
   /** Empty for an approval step. */
   readonly targets: readonly TargetView[];

@@ -1,6 +1,6 @@
 /** A node that was left half-way goes first in any loop that selects it. If none does, the run fails and names it. */
 import { describe, expect, test } from 'vitest';
-import { rolledNodes } from '../../../../src/orchestration/plans/index.ts';
+import { rolledNodes } from '../../../../src/orchestration/plans/engine/half-way.ts';
 import { loop, planText, Rollout, runOf, started, step, subPlan } from './support.ts';
 
 const nodes = ['a', 'b', 'c'];

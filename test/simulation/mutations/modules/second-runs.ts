@@ -1,29 +1,47 @@
 /** Rules for several runs of one plan, broken in src/orchestration. */
 import type { Mutation } from '../mutation.ts';
 
+const queue = 'orchestration/orchestrator/runs/run-queue.ts';
+
 export const secondRunMutations: readonly Mutation[] = [
   {
-    name: 'second-run-does-not-wait',
-    rule: 'A loop or a limited step waits while another run of the plan is rolling on its nodes.',
-    file: 'orchestration/orchestrator/runs/rival-runs.ts',
-    find: 'return this.#entering.has(run) || this.#isInside(run, nowMs);',
-    replace: 'return this.#entering.has(run);',
+    name: 'only-limited-steps-wait',
+    rule: 'A waiting run gives no order at all.',
+    file: 'orchestration/plans/engine/run-state.ts',
+    find: "iteration !== undefined || work.kind === 'approve' ||",
+    replace: "iteration !== undefined || work.kind === 'approve' || name === 'probe' ||",
     relays: 'second-runs',
   },
   {
-    name: 'rollout-ends-with-each-step',
-    rule: 'A run keeps its place between two of its loops or limited steps.',
-    file: 'orchestration/plans/engine/rollouts.ts',
-    find: "rolloutByStep.set(step.name, [...pauses].toSorted().join('/'));",
-    replace: 'rolloutByStep.set(step.name, step.name);',
+    name: 'run-passes-waiting-run',
+    rule: 'A run never passes an older one that is itself waiting.',
+    file: queue,
+    find: "return stage === 'queued' && !isGoing &&",
+    replace: "return stage === 'queued' && rival.records.place === undefined && !isGoing &&",
+    relays: 'second-runs',
+  },
+  {
+    name: 'approved-run-does-not-rejoin',
+    rule: 'A run that has stood aside for an approval queues again.',
+    file: queue,
+    find: "return { decision: noWrites, place: { state: 'rejoined', ...base } };",
+    replace: "return { decision, place: { state: 'going', ...base } };",
+    relays: 'second-runs',
+  },
+  {
+    name: 'waiting-run-ignores-half-way-node',
+    rule: 'A run that has waited stops if the last run on one of its nodes has left that node half-way.',
+    file: queue,
+    find: 'const [obstacle] = obstacles;',
+    replace: 'const [obstacle] = obstacles.slice(0, 0);',
     relays: 'second-runs',
   },
   {
     name: 'second-run-waits-for-ever',
-    rule: 'A run that waits for another continues when that one has left its rollout.',
-    file: 'orchestration/orchestrator/runs/rival-runs.ts',
-    find: 'if (isRivalGone || this.#isOver(wait, nowMs)) run.wake();',
-    replace: 'if (wait.rival === undefined && this.#isOver(wait, nowMs)) run.wake();',
+    rule: 'A run that waits for another continues when that one has ended.',
+    file: queue,
+    find: ': !loaded.has(rival) || !isAhead(rival, run, nowMs);',
+    replace: ': loaded.has(rival) && !loaded.has(run);',
     relays: 'second-runs',
   },
 ];

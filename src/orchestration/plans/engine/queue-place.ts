@@ -1,0 +1,80 @@
+/**
+ * A run's place in the queue (`queue.ts`). A run that has neither waited nor stood aside has no record.
+ *
+ * It is stored under the question key of the run's first loop or limited step: only the servers can write there, and older ones delete it
+ * with its run. A leader without the queue stores only `waitsForRun` there, while it holds back the run's loops and limited steps.
+ */
+import { orchestratorName } from '../../../protocol/events/index.ts';
+import { resolveTo, type Future, type Operation } from '../../../protocol/index.ts';
+import { object, oneOf, optional, text } from '../../../protocol/schemas/index.ts';
+import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
+import type { PlanRun } from '../plan.ts';
+import { encodeValidated, integerFromZero, readJson } from '../records/json.ts';
+import { recordContentType } from '../records/orders.ts';
+import { rolloutsOf } from './rollouts.ts';
+
+export interface QueuePlace {
+  /**
+   * - `waiting`: for the run `waitsForRun`.
+   * - `going`: its wait is over.
+   * - `aside`: it only waits for an approval, and has left the queue.
+   * - `rejoined`: it is back, at the end of the queue.
+   * - `partly_waiting`: a leader without the queue has written the record.
+   */
+  readonly state: 'waiting' | 'going' | 'aside' | 'rejoined' | 'partly_waiting';
+  /** The revision at which the run started or last rejoined. Lower ranks go first. */
+  readonly rank: number;
+  /** How long its timeout has stood still, up to `sinceMs` if it is still waiting. */
+  readonly waitedMs: number;
+  readonly sinceMs?: number | undefined;
+  readonly waitsForRun?: string | undefined;
+  /** With `aside`: how many orders the run had. More show that a leader without the queue has let it continue. */
+  readonly orderCount?: number | undefined;
+}
+
+/** A waiting run renews its record this often, and with it the deadline of its result. */
+export const placeRenewedEachMs = 3_600_000;
+
+const schema = object({
+  state: optional(oneOf(['waiting', 'going', 'aside', 'rejoined', 'partly_waiting'])),
+  rank: optional(integerFromZero),
+  waitedMs: optional(integerFromZero),
+  sinceMs: optional(integerFromZero),
+  waitsForRun: optional(text),
+  orderCount: optional(integerFromZero),
+});
+
+type StoredPlace = { readonly [Field in keyof QueuePlace]?: QueuePlace[Field] | undefined };
+
+const readStored = (value: Uint8Array): RecordReadResult<StoredPlace> =>
+  readJson(value, 'the place in the queue', schema);
+
+/** The step whose question key has the record. It has targets, so it asks no question itself. */
+export const placeStepOf = (run: PlanRun): string =>
+  (rolloutsOf(run).steps[0] ?? run.plan.steps.find(({ targets }) => targets.length > 0))?.name ?? '';
+
+/** `run` is the run's own future. A record is void if that has been replaced since. */
+export const readPlace = (future: Future | undefined, run: Future): QueuePlace | undefined => {
+  if (future?.value === undefined || future.producer !== orchestratorName || future.revision < run.revision)
+    return undefined;
+  const read = readStored(future.value);
+  if (!read.ok) return undefined;
+  const { state, rank = future.revision, waitedMs = 0, waitsForRun } = read.value;
+  if (state !== undefined) return { ...read.value, state, rank, waitedMs };
+  if (waitsForRun === undefined) return undefined;
+  return { state: 'partly_waiting', rank: run.revision, waitedMs, sinceMs: future.changedAtMs, waitsForRun };
+};
+
+/** The id of the run that this one is queued behind. */
+export const awaitedRunIn = (place: QueuePlace | undefined): string | undefined =>
+  place?.state === 'waiting' ? place.waitsForRun : undefined;
+
+/** The write that stores a new version, if `before` is still the current one. A run that rejoins gets the revision of this write as its rank. */
+export const placeWrite = (key: string, before: Future | undefined, place: QueuePlace): Operation => {
+  const stored = place.state === 'rejoined' ? { ...place, rank: undefined } : place;
+  return resolveTo(key, encodeValidated('place in the queue', stored, readStored), {
+    contentType: recordContentType,
+    supersede: true,
+    preconditions: before === undefined ? { ifAbsent: true } : { ifRevision: before.revision },
+  });
+};
