@@ -88,9 +88,10 @@ class futurestore::relay (
       }
     }
 
-    # A relay that accepts orders must be able to change the node, so it cannot be sandboxed.
+    # A relay that accepts orders must be able to change the node, so it has no sandbox unless the site asks for one.
+    $is_sandboxed = $orders == {} or $orders['in_sandbox'] == true
     file { '/etc/systemd/system/futurestore-relay.service.d/sandbox.conf':
-      ensure  => ($orders == {}) ? { true => absent, default => link },
+      ensure  => $is_sandboxed ? { true => absent, default => link },
       target  => '/dev/null',
       require => File['/etc/futurestore/relay.yaml'],
     }

@@ -32,6 +32,7 @@ export { readFactNames } from './orders/node-facts.ts';
 export { ownCertificate, ownNames } from './orders/own-names.ts';
 export { processRunners } from './orders/runner-processes.ts';
 export { PuppetConfiguration } from './orders/puppet-settings.ts';
+export { isInSandbox } from './orders/sandbox.ts';
 export { readOrderSettings } from './orders/settings.ts';
 export type { OrderSettings } from './orders/settings.ts';
 // For the simulation, which stands in for the machine, its programs and the child processes.

@@ -80,6 +80,15 @@ db1   connected    changed 5h ago
     expect(nodes.map(({ behind }) => behind)).toEqual([true, undefined]);
   });
 
+  test('names the orders that a relay refuses in its sandbox', async () => {
+    const record = nodeRecord('box1', { takes: ['command', 'reboot'], sandboxed: ['command'] });
+    const client = clusterOf([record]);
+    const { stdout } = await runCommand(['nodes'], { client });
+    expect(stdout).toMatch(/^box1 .* refuses command orders in its sandbox/m);
+    const asJson = await runCommand(['nodes', '--json'], { client });
+    expect(JSON.parse(asJson.stdout)).toMatchObject({ nodes: [{ sandboxed: ['command'] }] });
+  });
+
   test("still lists the nodes, with a warning, if the servers' versions are unknown", async () => {
     const status = () => Promise.reject(new FuturestoreError('TIMED_OUT', 'no answer'));
     const { code, stdout, stderr } = await runCommand(['nodes'], { client: { ...clusterOf(site), status } });

@@ -110,6 +110,18 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     expect([await processOf('server'), await processOf('relay')]).toEqual(before);
   });
 
+  test('a relay with orders leaves its sandbox, unless the site wants them there', async () => {
+    const isSandboxed = async (): Promise<boolean> => {
+      const pid = (await processOf('relay')).replace('MainPID=', '');
+      return (await machine.ask(`cat /proc/${pid}/status`)).includes('NoNewPrivs:\t1');
+    };
+    await apply(2, { 'futurestore::relay::orders': { take: ['command'] } });
+    expect(await isSandboxed()).toBe(false);
+    await apply(2, { 'futurestore::relay::orders': { take: ['command'], in_sandbox: true } });
+    expect(await isSandboxed()).toBe(true);
+    await apply(2);
+  });
+
   test('certnames may be written with capitals, as names of hosts often are', async () => {
     await apply(0, { 'futurestore::servers': ['FS1.site'], 'futurestore::administrators': ['FS1.site'] });
   });

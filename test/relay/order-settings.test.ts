@@ -30,6 +30,7 @@ test('a relay takes the orders that its profile names, and none without a sectio
     puppet: 'puppet',
     systemctl: 'systemctl',
   });
+  expect(read('orders: { take: [command], in_sandbox: true }')).toMatchObject({ inSandbox: true });
   expect(read('orders: { take: [apply], classes: server }')).toMatchObject({ classes: 'server' });
   expect(read('orders: { take: [file], directories: [/srv], parallel_max: 0 }')).toMatchObject({
     directories: ['/srv'],

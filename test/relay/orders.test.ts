@@ -4,7 +4,12 @@ import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { textOf, type Client } from '../../src/client/index.ts';
-import { orderResultKey, packagePartKey, readNodeRecord } from '../../src/orchestration/plans/index.ts';
+import {
+  orderResultKey,
+  packagePartKey,
+  readNodeRecord,
+  workKinds,
+} from '../../src/orchestration/plans/index.ts';
 import type { Order, Work } from '../../src/orchestration/plans/index.ts';
 import { encryptCatalog, makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
 import { FuturestoreError, limits, sealedContentType, type Operation } from '../../src/protocol/index.ts';
@@ -565,6 +570,32 @@ describe('a node refuses', () => {
       cause: `web1 does not accept orders: ${cause}`,
     });
     expect(node.runs).toHaveLength(1);
+  });
+
+  test('programs and files in its sandbox, with the remedy, and its node record says so', async () => {
+    const settings = { ...node.settings, take: workKinds, services: ['nginx'], systemctl: '/bin/true' };
+    await site.relay(node.with({ settings, isSandboxed: true }));
+    for (const work of [classOf('changes'), { kind: 'command', command: 'true' }] satisfies Work[])
+      expect(await node.result(await node.give(work))).toMatchObject({
+        outcome: 'failed',
+        refusal: 'sandboxed',
+        cause: expect.stringMatching(/sandbox.*systemctl daemon-reload.*in_sandbox/),
+      });
+    expect(node.runs).toEqual([]);
+    const restart = await node.give({ kind: 'restart', service: 'nginx' });
+    expect(await node.result(restart)).toMatchObject({ outcome: 'changed' });
+    const { value = new Uint8Array() } = await site.connect().await('nodes/web1/relay');
+    const record = readNodeRecord(value);
+    expect(record.ok && record.value.sandboxed?.toSorted().join(' ')).toBe(
+      'agent apply command file script task',
+    );
+  });
+
+  test('nothing because of its sandbox, if its profile allows orders there', async () => {
+    await site.relay(node.with({ settings: { ...node.settings, inSandbox: true }, isSandboxed: true }));
+    expect(await node.result(await node.give(classOf('changes')))).toMatchObject({ outcome: 'changed' });
+    const { value = new Uint8Array() } = await site.connect().await('nodes/web1/relay');
+    expect(readNodeRecord(value)).not.toHaveProperty('value.sandboxed');
   });
 
   test('kinds that its profile does not name', async () => {

@@ -7,6 +7,7 @@ import { whenAborted } from '../../lib/waiting/index.ts';
 import { connectWithProfile, loadProfile } from '../../client/index.ts';
 import { isPuppetInstalled } from '../../orchestration/work/index.ts';
 import {
+  isInSandbox,
   ownCertificate,
   ownNames,
   processRunners,
@@ -95,6 +96,7 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
       ownNames: orderSettings === undefined ? [] : ownNames(options.profile, orderSettings),
       certificate: () => ownCertificate(options.profile),
       hasPuppet: orderSettings !== undefined && isPuppetInstalled(orderSettings.puppet),
+      isSandboxed: orderSettings !== undefined && isInSandbox(),
       runners: processRunners(options.stateDirectory),
       restart: () => restartRequest.abort(),
       versions: versionsOf(options.stateDirectory),

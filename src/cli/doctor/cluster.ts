@@ -1,7 +1,7 @@
 /** The checks that ask the servers. */
 import { isDown, problemOfServer, scopeIn } from '../../dashboard/index.ts';
 import { probeNode } from '../../orchestration/operations/index.ts';
-import { readNodeRecord, type NodeRecord } from '../../orchestration/plans/index.ts';
+import { readNodeRecord, sandboxProblem, type NodeRecord } from '../../orchestration/plans/index.ts';
 import { hasErrorCode, notReadyPrefix, type ClusterStatus } from '../../protocol/index.ts';
 import { nodeKey, nodeRecordKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { nodeWrittenKeys, parsePrincipal } from '../../protocol/scopes/index.ts';
@@ -138,6 +138,7 @@ export const checkOrder = async (
         `the relay does not accept ${missing.join(', ')} orders, although its profile does: check that its state directory is private, restart it, and see journalctl -u futurestore-relay`,
       ),
     ];
+  if (record.sandboxed !== undefined) return [failed(sandboxProblem(node, record.sandboxed))];
   // A node without a relay runs Puppet on its own schedule.
   const hasNoRelay = record.ownSchedule !== undefined;
   if (acceptedKinds.length === 0 || hasNoRelay)

@@ -111,6 +111,7 @@ const nodeRecordAsJson = (nodeRecord: NodeRecord) => ({
   ...(hasRelay(nodeRecord) && { relay: nodeRecord.version }),
   // The kinds of orders that the node accepts.
   takes: nodeRecord.takes,
+  ...(nodeRecord.sandboxed !== undefined && { sandboxed: nodeRecord.sandboxed }),
   variables: nodeRecord.variables,
   ...(nodeRecord.facts !== undefined && { facts: nodeRecord.facts }),
 });
@@ -140,9 +141,13 @@ const detailText = (state: NodeStateWithRecord, newestServerVersion: string): st
   // For an offline node, show the detail of its last run.
   const detail = state.status === 'away' ? (state.runs[0]?.detail ?? '') : state.detail;
   const version = relayVersion(state);
-  if (!isBehind(version, newestServerVersion)) return detail;
-  const versionNote = `version ${version} is behind ${newestServerVersion}`;
-  return detail === '' ? versionNote : `${detail}; ${versionNote}`;
+  const sandboxed = state.nodeRecord?.sandboxed;
+  const notes = detail === '' ? [] : [detail];
+  if (sandboxed !== undefined)
+    notes.push(`refuses ${sandboxed.join(', ')} orders in its sandbox: run futurestore doctor there`);
+  if (isBehind(version, newestServerVersion))
+    notes.push(`version ${version} is behind ${newestServerVersion}`);
+  return notes.join('; ');
 };
 
 const connectionText = ({ connection, lastSeenMs }: NodeStateWithRecord, nowMs: number): string => {

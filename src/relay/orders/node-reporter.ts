@@ -23,6 +23,7 @@ import {
 import type { NodeFacts } from './node-facts.ts';
 import type { OrderServices } from './order-parts.ts';
 import type { OrderResultWriter } from './results.ts';
+import { sandboxedKinds } from './sandbox.ts';
 import { connectedServer } from './version-trial.ts';
 
 /** These kinds of order come with encrypted content. A node that accepts one publishes the key to encrypt it with, as `catalogKey`. */
@@ -78,9 +79,11 @@ export class NodeReporter {
   #fixedFields(catalogKey: NodeRecord['catalogKey']): Omit<NodeRecord, 'variables'> {
     const { version, settings, incarnation, sessionGraceMs, hasPuppet } = this.#relay;
     const { take: acceptedKinds = [], signed, classes } = settings ?? {};
+    const sandboxed = sandboxedKinds(this.#relay);
     return {
       version,
       takes: acceptedKinds,
+      ...(sandboxed.length > 0 && { sandboxed }),
       // What this version of the relay supports, whether or not its profile accepts it.
       knows: [
         ...workKinds,

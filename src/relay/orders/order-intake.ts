@@ -15,6 +15,7 @@ import {
   isParallel,
   isProgram,
   jsonText,
+  sandboxProblem,
   withdrawnResult,
 } from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult, RefusalCode } from '../../orchestration/plans/index.ts';
@@ -26,6 +27,7 @@ import type { AllowedWork } from './order-check.ts';
 import type { OrderServices } from './order-parts.ts';
 import { OrderRecovery } from './order-recovery.ts';
 import type { OrderGroup } from './order-start.ts';
+import { sandboxedKinds } from './sandbox.ts';
 import type { SeenOrder } from './seen-orders.ts';
 import { defaultParallelMax } from './settings.ts';
 import { withShortCause } from './task.ts';
@@ -167,6 +169,10 @@ export class OrderIntake {
     if (typeof allowed === 'string') {
       const code = this.#relay.stateDirectoryProblem === undefined ? 'not_allowed' : 'insecure_state';
       await this.#refuse(key, 'failed', allowed, code);
+      return;
+    }
+    if (sandboxedKinds(this.#relay).includes(order.work.kind)) {
+      await this.#refuse(key, 'failed', sandboxProblem(this.#relay.node(), [order.work.kind]), 'sandboxed');
       return;
     }
     const isRealReboot = order.work.kind === 'reboot' && !order.noop;

@@ -29,6 +29,8 @@ export interface NodeOptions {
   readonly certificate: () => string | undefined;
   /** Published, so that Bolt does not install a Puppet agent. */
   readonly hasPuppet?: boolean;
+  /** The relay runs in the sandbox of our systemd units. See `sandbox.ts`. */
+  readonly isSandboxed?: boolean;
   /** Starts and stops the processes that execute orders. */
   readonly runners: Runners;
   /** Default: the Puppet that `settings` names. */

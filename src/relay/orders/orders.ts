@@ -5,7 +5,7 @@
  * This file only connects the parts and runs their loops. The subscription fills `SeenOrders`, from which `OrderIntake` starts the work.
  */
 import { setMaxListeners } from 'node:events';
-import { attachStream } from '../../orchestration/plans/index.ts';
+import { attachStream, sandboxProblem } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { ordersOfNodePattern } from '../../protocol/keys/index.ts';
@@ -26,6 +26,7 @@ import { Outputs } from './outputs.ts';
 import { PuppetConfiguration } from './puppet-settings.ts';
 import { OrderResultWriter } from './results.ts';
 import { RunningWork } from './running-work.ts';
+import { sandboxedKinds } from './sandbox.ts';
 import { SeenOrders } from './seen-orders.ts';
 import { StreamEndpoint } from './stream-endpoint.ts';
 import { Updates } from './updates.ts';
@@ -60,6 +61,8 @@ export class Orders {
         "this relay does not accept orders, because its state directory is insecure: make the relay's user its owner, " +
           'with mode 0700, and restart the relay',
       );
+    const sandboxed = sandboxedKinds(services);
+    if (sandboxed.length > 0) options.logger.error({}, sandboxProblem('this node', sandboxed));
   }
 
   async start(): Promise<void> {

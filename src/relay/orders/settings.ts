@@ -35,6 +35,8 @@ export interface OrderSettings {
   readonly modulepath?: string;
   /** Whether Puppet sends reports for partial runs: those that apply only some classes, a given catalog, or tags. Absent: no. */
   readonly sendPartialReports?: boolean;
+  /** Whether programs and file transfers are accepted even in the sandbox of our systemd units. Absent: no. */
+  readonly inSandbox?: boolean;
   /** This node's name. Absent: the names in its certificate. */
   readonly node?: string;
 }
@@ -57,6 +59,7 @@ const settingNames = [
   'modulepath',
   'node',
   'send_partial_reports',
+  'in_sandbox',
 ] as const;
 
 type SettingName = (typeof settingNames)[number];
@@ -143,6 +146,7 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
   const classes = readClassSource(reader, signedKinds);
   const node = reader.optional('node', isNonEmptyString, 'must be the name of this node');
   const sendPartialReports = reader.flag('send_partial_reports');
+  const inSandbox = reader.flag('in_sandbox');
 
   const settings: OrderSettings = {
     take: acceptedKinds,
@@ -160,6 +164,7 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
     ...(modulepath !== undefined && { modulepath }),
     ...(node !== undefined && { node }),
     ...(sendPartialReports && { sendPartialReports }),
+    ...(inSandbox && { inSandbox }),
   };
   if (reader.problems.length > 0) throw section.invalid(reader.problems);
   return settings;

@@ -273,6 +273,7 @@ const nodeRecordDetails = (record: NodeRecord): readonly Detail[] => {
   return [
     { name: 'Relay', text: hasRelay ? record.version : 'none (the Puppet agent runs on its own schedule)' },
     { name: 'Accepted orders', text: record.takes.length === 0 ? 'none' : record.takes.join(', ') },
+    ...(record.sandboxed ? [{ name: 'Refused in its sandbox', text: record.sandboxed.join(', ') }] : []),
     ...Object.entries(record.variables).map(([name, text]) => ({ name, text })),
     ...Object.entries(record.facts ?? {}).map(([name, text]) => ({ name: `facts.${name}`, text })),
   ];

@@ -6,6 +6,8 @@ export interface NodeRecord {
   readonly version: string;
   /** The order kinds that the relay's profile accepts. */
   readonly takes: readonly WorkKind[];
+  /** Those of `takes` that the relay refuses, because it runs in its sandbox. Absent: none, or the relay is older. */
+  readonly sandboxed?: readonly string[];
   /** The order kinds and features that the relay's version supports. Absent if it predates commands, scripts and tasks. */
   readonly knows?: readonly string[];
   /** The order kinds that need an operator's signature. Catalogs and updates always do. */
@@ -46,6 +48,12 @@ const firstKinds: readonly string[] = ['apply', 'agent', 'restart', 'update'];
 /** Whether the version of the relay is new enough for such orders. */
 export const knowsKind = (nodeRecord: NodeRecord | undefined, kind: WorkKind): boolean =>
   (nodeRecord?.knows ?? firstKinds).includes(kind);
+
+/** Why a relay in its sandbox refuses these kinds of orders, and the remedy. */
+export const sandboxProblem = (node: string, kinds: readonly string[]): string =>
+  `${node} refuses ${kinds.join(', ')} orders, because its relay runs in a sandbox, where /home is empty and /tmp is private: ` +
+  'link /etc/systemd/system/futurestore-relay.service.d/sandbox.conf to /dev/null (with npm, install futurestore-relay-with-orders.service instead), ' +
+  "and run systemctl daemon-reload && systemctl restart futurestore-relay. To allow them in the sandbox, set orders.in_sandbox to true in the relay's profile";
 
 /** Listed in `knows` by relays that support streams. */
 export const streamsFeature = 'streams';

@@ -43,8 +43,11 @@ export const isOk = (outcome: Outcome): boolean => outcome === 'changed' || outc
 /** The prefix of the cause if a dry run changed something, through a resource with `noop => false`. */
 export const changedInSpiteOfNoop = 'changed in spite of noop';
 
-/** `not_allowed`: the order does not pass the checks of the relay's profile. `insecure_state`: other users could change the relay's files. */
-export type RefusalCode = 'not_allowed' | 'insecure_state';
+/**
+ * `not_allowed`: the order does not pass the checks of the relay's profile. `insecure_state`: other users could change the relay's files.
+ * `sandboxed`: the relay's sandbox would hide the machine from the order.
+ */
+export type RefusalCode = 'not_allowed' | 'insecure_state' | 'sandboxed';
 
 export interface OrderResult {
   readonly outcome: Outcome;

@@ -21,6 +21,7 @@ const nodeRecordSchema: Schema<NodeRecord> = converted(
     version: text,
     // The accepted kinds of orders, without those that this version does not know.
     takes: converted(list(text), (kinds) => workKinds.filter((kind) => kinds.includes(kind))),
+    sandboxed: names,
     knows: names,
     runsOwnPatch: flag,
     hasPuppet: flag,
