@@ -1,10 +1,12 @@
 /** The doctor's checks that need no cluster. test/processes/doctor.test.ts has the others. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import process from 'node:process';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { checkVersions } from '../../src/cli/doctor/cluster.ts';
 import { findMachine } from '../../src/cli/doctor/machine.ts';
 import { checkSelinux } from '../../src/cli/doctor/selinux.ts';
+import { checkServiceUser, clockWait, type Service } from '../../src/cli/doctor/units.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 
 const rootWith = (files: Readonly<Record<string, string | undefined>>): string => {
@@ -49,6 +51,58 @@ test.each([
   expect(checkVersions({ command: '0.2.10', relay, servers: [{ name: 's1', version }] })).toEqual([
     { status, message: expect.stringContaining(text) },
   ]);
+});
+
+describe("the server's unit", () => {
+  const service: Service = { unit: 'futurestore-server', file: '/srv/server.yaml', isInstalled: true };
+  const checkAs = (unit: Record<string, string>, mode: number, changes: Partial<Service> = {}) => {
+    const root = rootWith({ 'agents.key': 'secret' });
+    const key = join(root, 'agents.key');
+    chmodSync(root, 0o755);
+    chmodSync(key, mode);
+    const read = (): void => void readFileSync(key);
+    return checkServiceUser(() => Promise.resolve(unit), { ...service, ...changes }, read);
+  };
+  const byHand = { isInstalled: false };
+  const identity = () => [process.geteuid?.(), process.getegid?.(), process.getgroups?.()];
+
+  test.for<[string, Record<string, string>, number, Partial<Service>, string[]]>([
+    ['can read its key', { User: 'nobody' }, 0o644, {}, ['ok']],
+    ["cannot read a key of root's group", { User: 'nobody' }, 0o640, {}, ['failed']],
+    ['has that group', { User: 'nobody', Group: '0' }, 0o640, {}, ['ok']],
+    ['also has that group', { User: 'nobody', SupplementaryGroups: '0' }, 0o640, {}, ['ok']],
+    ['has no user', { User: 'no-such-user' }, 0o644, {}, ['failed']],
+    ['runs as root', { User: '' }, 0o600, {}, []],
+    ['uses another file', { User: 'nobody', ExecStart: '--config /etc/s.yaml ;' }, 0o600, byHand, []],
+    [
+      'names the file',
+      { User: 'nobody', ExecStart: '--config /srv/server.yaml ;' },
+      0o600,
+      byHand,
+      ['failed'],
+    ],
+  ])('%s', async ([, unit, mode, changes, statuses], { skip }) => {
+    skip(process.geteuid?.() !== 0, 'only root can act as another user');
+    const before = identity();
+    expect((await checkAs(unit, mode, changes)).map(({ status }) => status)).toEqual(statuses);
+    expect(identity()).toEqual(before);
+  });
+
+  test('is not called readable if systemd does not answer', async () => {
+    const silent = () => Promise.reject(new Error('timed out'));
+    expect(await checkServiceUser(silent, service, () => undefined)).toMatchObject([{ status: 'unknown' }]);
+  });
+
+  const [queued, stopped] = ['7', ''].map((Job) => ({ Job, ActiveState: 'inactive' }));
+  test.each([
+    ['waits for the clock', queued, queued, 'failed'],
+    ['waits for something else', queued, { Job: '', ActiveState: 'active' }, undefined],
+    ['is stopped while the clock is not set', stopped, queued, undefined],
+    ['was started without the clock', { Job: '7', ActiveState: 'activating' }, queued, undefined],
+  ])('%s', async (_, server, clock, status) => {
+    const show = (unit: string) => Promise.resolve(unit === 'time-sync.target' ? clock : server);
+    expect((await clockWait(show, service))?.status).toBe(status);
+  });
 });
 
 describe('SELinux', () => {

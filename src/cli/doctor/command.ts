@@ -18,6 +18,7 @@ import { dial, type ConnectionAttempt } from './connections.ts';
 import { examineMachine, examineNode, type Examination } from './examine.ts';
 import { findingsOf, type Finding } from './findings.ts';
 import { defaultConfig, defaultSocket, findMachine, type MachineOptions } from './machine.ts';
+import { systemdUnits } from './units.ts';
 
 interface DoctorOptions extends ClientOptions, MachineOptions {
   readonly node?: string;
@@ -91,6 +92,7 @@ const doctor = async (environment: CommandEnvironment, options: DoctorOptions): 
     dialAsRelay: dialAndTrack,
     dialAsUser: () =>
       profile === undefined || isUserSameAsRelay ? undefined : dialAndTrack(profile, tokenFile),
+    showUnit: systemdUnits(timeoutMs),
     now: () => environment.now(),
     timeoutMs,
   };

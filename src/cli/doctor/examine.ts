@@ -1,10 +1,17 @@
 /** Decides which checks apply, and runs them. A check whose prerequisite is missing is reported as unknown. */
+import { loadProfile } from '../../client/index.ts';
+import { readOrderSettings } from '../../relay/index.ts';
 import { shellWord } from '../command/output.ts';
 import type { FileToCheck, Findings } from '../configuration/check/findings.ts';
 import { checkPolicy } from '../configuration/check/policy-check.ts';
 import { checkProfile, checkServer } from '../configuration/check/settings-check.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
-import { readServerConfiguration } from '../daemons/server-files.ts';
+import {
+  readBytes,
+  readPolicyDocument,
+  readServerConfiguration,
+  readServerFiles,
+} from '../daemons/server-files.ts';
 import { packageVersion } from '../package-version.ts';
 import {
   checkClock,
@@ -24,11 +31,12 @@ import {
   type ConnectionAttempt,
 } from './connections.ts';
 import { failed, ok, problemsOrOk, skipped, unknown, warning, type Check, type Finding } from './findings.ts';
-import type { Machine } from './machine.ts';
+import { isInstalledFile, mayExist, type Machine } from './machine.ts';
 import { checkPuppet } from './puppet.ts';
 import { checkRerunService, checkServiceUnit } from './puppetdb.ts';
 import { checkSocket } from './relay.ts';
 import { checkSelinux } from './selinux.ts';
+import { checkServiceUser, clockWait, type Service, type ShowUnit } from './units.ts';
 
 export interface Examination {
   /** Runs a check, and reports its findings under this name. */
@@ -37,6 +45,7 @@ export interface Examination {
   readonly dialAsRelay: (profile: string) => Promise<ConnectionAttempt>;
   /** Connects with the user's profile, which may have more permissions. Undefined if there is none but the relay's. */
   readonly dialAsUser: () => Promise<ConnectionAttempt> | undefined;
+  readonly showUnit: ShowUnit;
   readonly now: () => number;
   readonly timeoutMs: number;
 }
@@ -123,11 +132,32 @@ export const examineNode = async (examination: Examination, name: string): Promi
   await examineCluster(examination, connection, { name, version: record?.version });
 };
 
-const checkFile = async (
+const serviceOf = (unit: Service['unit'], file: string): Service => ({
+  unit,
+  file,
+  isInstalled: isInstalledFile(file),
+});
+
+/** Checks the contents of a service's files, and then that its user can `read` them. */
+const checkFiles = async (
+  { showUnit, now }: Examination,
+  service: Service,
   check: (target: FileToCheck) => Promise<Findings>,
-  target: FileToCheck,
-): Promise<readonly Finding[]> =>
-  problemsOrOk((await check(target)).warnings.map(warning), `${target.file} and its certificates are valid`);
+  read: () => void,
+): Promise<readonly Finding[]> => {
+  const { file } = service;
+  const warnings = (await check({ file, nowMs: now() })).warnings.map(warning);
+  const access = await checkServiceUser(showUnit, service, read);
+  if (access.some(({ status }) => status !== 'ok')) return [...access, ...warnings];
+  return [...problemsOrOk(warnings, `${file} and its certificates are valid`), ...access];
+};
+
+const checkRelayFiles = (examination: Examination, profile: string): Promise<readonly Finding[]> =>
+  checkFiles(examination, serviceOf('futurestore-relay', profile), checkProfile, () => {
+    const { tokenFile } = loadProfile(profile);
+    if (tokenFile !== undefined) readBytes(tokenFile, 'the token');
+    readOrderSettings(profile);
+  });
 
 /** The user's profile may belong to another cluster, which must not get the test order. */
 const refuseOtherCluster = (asUser: ConnectionAttempt, clusterId: string | undefined): ConnectionAttempt => {
@@ -142,6 +172,13 @@ const refuseOtherCluster = (asUser: ConnectionAttempt, clusterId: string | undef
   };
 };
 
+const readAllServerFiles = (file: string, nowMs: number): void => {
+  const configuration = readServerConfiguration(file);
+  readServerFiles(configuration, nowMs);
+  for (const { tls } of Object.values(readPolicyDocument(configuration.policyFile).realms))
+    if (tls?.crl !== undefined && mayExist(tls.crl)) readBytes(tls.crl, 'the revocation list');
+};
+
 interface LocalServer {
   /** The path of server.yaml. */
   readonly file: string;
@@ -150,12 +187,15 @@ interface LocalServer {
 }
 
 /** Checks server.yaml and its certificates, and returns the configuration for later checks. */
-const examineServerFile = async ({ run, now }: Examination, file: string): Promise<LocalServer> => {
+const examineServerFile = async (examination: Examination, file: string): Promise<LocalServer> => {
+  const { run, now } = examination;
   let configuration: ServerConfiguration | undefined;
   await run('certificate', () => {
     // Read inside the check, so that an error becomes a finding.
     configuration = readServerConfiguration(file);
-    return checkFile(checkServer, { file, nowMs: now() });
+    return checkFiles(examination, serviceOf('futurestore-server', file), checkServer, () =>
+      readAllServerFiles(file, now()),
+    );
   });
   return { file, configuration };
 };
@@ -202,7 +242,7 @@ const connectAll = async (
 
 /** Reports how the connection attempts went, and checks the local server's ports and readiness, and the clock. */
 const examineConnections = async (
-  { run, now, timeoutMs }: Examination,
+  { run, showUnit, now, timeoutMs }: Examination,
   { asRelay, socketCheck, asUser, preferred, unconnected }: Connections,
   server: LocalServer | undefined,
 ): Promise<void> => {
@@ -216,7 +256,13 @@ const examineConnections = async (
     );
     await run(
       'server',
-      withConfiguration(server, (settings) => checkReadiness(settings, timeoutMs)),
+      withConfiguration(server, async (settings) => {
+        // If systemd does not answer, the certificate check has reported that.
+        const wait = await clockWait(showUnit, serviceOf('futurestore-server', server.file)).catch(
+          () => undefined,
+        );
+        return wait === undefined ? checkReadiness(settings, timeoutMs) : [wait];
+      }),
     );
   }
   await run('socket', () => socketCheck?.findings ?? noRelay);
@@ -272,8 +318,7 @@ export const examineMachine = async (
   { relay, server: serverFile, hasPuppetDbService }: Machine,
 ): Promise<void> => {
   const { run, now, timeoutMs } = examination;
-  if (relay !== undefined)
-    await run('certificate', () => checkFile(checkProfile, { file: relay.profile, nowMs: now() }));
+  if (relay !== undefined) await run('certificate', () => checkRelayFiles(examination, relay.profile));
   const server = serverFile === undefined ? undefined : await examineServerFile(examination, serverFile);
 
   const connections = await connectAll(examination, relay, server);

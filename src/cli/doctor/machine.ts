@@ -45,6 +45,10 @@ const installedConfig = (root: string): string | undefined => {
     .find(mayExist);
 };
 
+/** Whether the units of the packages, or those in systemd/, would use this server.yaml or relay profile. */
+export const isInstalledFile = (file: string): boolean =>
+  file === relayProfilePath || file === installedConfig('');
+
 /** The Puppet module's files, and the link that `systemctl enable` creates. */
 const puppetDbServiceFiles = [
   '/etc/systemd/system/futurestore-puppetdb.service.d/reruns.conf',
