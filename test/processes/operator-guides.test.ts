@@ -113,10 +113,12 @@ const boot = async (name: string, installer: 'npm' | 'dpkg'): Promise<void> => {
   if (host === undefined) throw new Error('the machines have not been started');
   hosts.set(name, host);
   if (installer === 'npm') cpSync(join(directory, 'cache'), host.path('/root/cache'), { recursive: true });
+  // The machines reach no mirror, and have the package's libraries.
+  else await host.ask('rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/*');
 };
 
 const install = (installer: 'npm' | 'dpkg', version: string, ...names: string[]): Promise<string> => {
-  const script = printed('deployment', installer === 'npm' ? 'useradd' : 'dpkg');
+  const script = printed('deployment', installer === 'npm' ? 'useradd' : 'apt-get install');
   return follow(loopingOver(script, names.map((name) => `${name}.example.com`).join(' ')), version);
 };
 
@@ -202,7 +204,7 @@ test.skipIf(missing !== undefined)(
 
     // An upgrade is abandoned before its last server, and rolled back.
     const withNpm = upgradeWith('npm install');
-    const withPackages = upgradeWith('dpkg');
+    const withPackages = upgradeWith('apt-get install');
     const relayWithNpm = printed('upgrade', 'futurestore-relay');
     await follow(loopingOver(withPackages, '2 3'), current);
     await follow(relayWithNpm, current);
@@ -277,7 +279,7 @@ test.skipIf(missing !== undefined)(
     await agentsContinue();
 
     const withNpm = loopingOver(upgradeWith('npm install'), '1');
-    const withPackages = loopingOver(upgradeWith('dpkg'), '2 3');
+    const withPackages = loopingOver(upgradeWith('apt-get install'), '2 3');
     /** Among servers of this release, the refusal becomes a log entry that the earlier one cannot read. */
     const denyWrite = async (): Promise<void> => {
       await follow('for n in 1 3; do futurestore drain server-$n --wait; done');
