@@ -8,7 +8,10 @@
  *   echo "$value"          becomes   echo "a;b \$c"
  *   sh -c "echo $value"    is refused, because a second shell would parse the value
  */
+import { assignment, invocationsIn } from './invocations.ts';
+import type { Invocation } from './invocations.ts';
 import type { Interpolated, YamlPart } from './parts.ts';
+import { programMatcher, shells } from './programs.ts';
 import { contextAfter, isEndOf } from './shell-context.ts';
 import type { OpenCommand, ShellContext } from './shell-context.ts';
 
@@ -23,12 +26,12 @@ const harmlessText = /^(?:[\w@%+=:,./ -]|[^\0-\x7f])*$/;
 const simpleArithmetic = /^[\w +*/%.-]*$/;
 const starOrLeadingTilde = /\*|(?:^|\s)~/;
 const reservedWord = /^(?:if|then|else|elif|fi|do|done|case|esac|while|until|for|in|function|select|coproc)$/;
-const keywordOrWrapper = /^(?:[!{]|if|then|else|elif|do|while|until|exec|env|sudo)$/;
-/** `NAME=` or `NAME+=` */
-const assignment = /^[A-Za-z_]\w*\+?=/;
 const declaration = /^(?:export|readonly|local|declare)$/;
 /** A shell, or a program that starts one, with or without its directory. */
-const shellProgram = /(?:^|\/)(?:sh|ash|bash|dash|ksh|zsh|su|runuser|flock)$/;
+const isShell = programMatcher(`${shells} su runuser flock`);
+const isSu = programMatcher('su runuser');
+const isSsh = programMatcher('ssh');
+const sshOptionWithValue = /^-[46AaCfGgKkMNnqsTtVvXxYy]*[BbcDEeFIiJLlmOoPpQRSWw]$/;
 /** `-c`, also after other flags as in `-ec`. */
 const scriptOption = /^-[a-z]*c$/;
 
@@ -132,24 +135,37 @@ const escapeExpansions = (text: string): string => text.replaceAll(/[$`\\]/g, St
 /** True for `sh -c "deploy $version"`. False if the value is all of the code, as in `sh -c "$command"`, which is meant as code. */
 const isEmbeddedInCodeForAnotherShell = ({ quoting, command }: ShellContext, textAfter: string): boolean => {
   const { words: wordsBefore, word: startOfWord, redirection } = command;
-  const [program = '', ...argumentsBefore] = programAndArguments(wordsBefore);
-  if (quoting === 'document') {
-    // `ssh HOST <<END` and `bash -e <<END` run the here-document. `bash script.sh <<END` only reads it as input.
-    const hasOnlyOptions = argumentsBefore.every((word) => word.startsWith('-'));
-    return program === 'ssh' || (shellProgram.test(program) && hasOnlyOptions);
-  }
+  const { invocations } = invocationsIn(wordsBefore);
+  if (quoting === 'document') return invocations.some(runsItsInput);
   // The target of a redirection is not passed to the program.
   if (redirection !== undefined) return false;
   const isWholeWord = isAloneInWord(startOfWord, textAfter);
-  if (program === 'eval' || program === 'ssh') {
-    // As in `eval "$command"` and `ssh HOST "$command"`.
-    const argumentsBeforeCode = program === 'ssh' ? 1 : 0;
-    const isAllOfCode = isWholeWord && argumentsBefore.length === argumentsBeforeCode;
-    return !isAllOfCode;
+  const joiner = invocations.find(({ program }) => program === 'eval' || isSsh(program));
+  if (joiner !== undefined) {
+    // These join their arguments into one line. The value can be all of it, as in `eval "$command"` and `ssh HOST "$command"`.
+    if (joiner.program === 'eval') return !isWholeWord || joiner.arguments.length > 0;
+    const operands = sshOperands(joiner.arguments);
+    if (operands.length > 0) return !isWholeWord || operands.length > 1;
+    // A quoted value is now the host or belongs to an option. Of these, only `-o` can have a command in it.
+    return quoting === 'none' || /^-\w*o$/.test(joiner.arguments.at(-1) ?? '') || /^["']?-/.test(startOfWord);
   }
-  const isInScript =
-    wordsBefore.some((word) => shellProgram.test(word)) && scriptOption.test(wordsBefore.at(-1) ?? '');
+  const isInScript = wordsBefore.some(isShell) && scriptOption.test(wordsBefore.at(-1) ?? '');
   return isInScript && !isWholeWord;
+};
+
+/** `ssh HOST <<END`, `bash -e <<END` and `su app <<END` run the here-document. `bash script.sh <<END` only reads it as input. */
+const runsItsInput = ({ program, arguments: words }: Invocation): boolean => {
+  if (isSsh(program)) return true;
+  const operandsMax = isSu(program) && !words.some((word) => scriptOption.test(word)) ? 1 : 0;
+  return isShell(program) && words.filter((word) => !word.startsWith('-')).length <= operandsMax;
+};
+
+/** The host, and the words of the remote command. */
+const sshOperands = (words: readonly string[]): readonly string[] => {
+  const hostAt = words.findIndex(
+    (word, index) => !word.startsWith('-') && !sshOptionWithValue.test(words[index - 1] ?? ''),
+  );
+  return hostAt < 0 ? [] : words.slice(hostAt);
 };
 
 /** Whether the value's word has nothing else in it, except perhaps a pair of quotes. */
@@ -188,15 +204,8 @@ const quoteWord = (text: string): string => {
  */
 const mustStayOneWord = ({ words: wordsBefore, word: startOfWord, redirection }: OpenCommand): boolean => {
   if (redirection !== undefined) return true;
-  const [program, ...argumentsBefore] = programAndArguments(wordsBefore);
-  if (program === 'case' && argumentsBefore.length === 0) return true;
-  return assignment.test(startOfWord) && (program === undefined || declaration.test(program));
-};
-
-/** Drops the words before the program: `if sudo -n LANG=C ls /tmp` becomes `ls /tmp`. */
-const programAndArguments = (words: readonly string[]): readonly string[] => {
-  const isPrefix = (word: string): boolean =>
-    assignment.test(word) || word.startsWith('-') || keywordOrWrapper.test(word);
-  const programIndex = words.findIndex((word) => !isPrefix(word));
-  return programIndex < 0 ? [] : words.slice(programIndex);
+  const { invocations, acceptsAssignment } = invocationsIn(wordsBefore);
+  const last = invocations.at(-1);
+  if (last?.program === 'case' && last.arguments.length === 0) return true;
+  return assignment.test(startOfWord) && (acceptsAssignment || declaration.test(last?.program ?? ''));
 };

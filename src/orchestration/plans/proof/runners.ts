@@ -2,12 +2,8 @@
  * Programs, options, variables and parameters that are known to turn data into code. A published plan must not pass them a value that
  * its requester chooses freely. These lists cannot be complete, so the publisher is also shown everything else that gets such a value.
  */
+import { anyOf, programMatcher, shells, unmistakableWrappers, wrappers } from '../language/programs.ts';
 
-/** Takes regular expressions separated by whitespace, and matches a whole word in any case: 'ed vim?' gives /^(?:ed|vim?)$/i. */
-const anyOf = (patterns: string): RegExp =>
-  new RegExp(`^(?:${patterns.trim().split(/\s+/).join('|')})$`, 'i');
-
-const shells = 'sh ash bash dash ksh mksh zsh csh tcsh fish pwsh tclsh';
 /** As in `python3.12`. */
 const optionalVersion = '[\\d.]*';
 
@@ -15,20 +11,14 @@ const optionalVersion = '[\\d.]*';
 const interpreters = `${shells} (?:python|perl|ruby|php|lua)${optionalVersion} node nodejs`;
 
 /** Programs that run their arguments even when they are not the command's first word, like `sh` in `docker exec web sh -c`. */
-const launchers = `${interpreters} sudo doas su runuser pkexec setpriv ssh eval exec xargs chroot nsenter`;
+const launchers = `${interpreters} ${unmistakableWrappers} su ssh eval`;
 
 /** Programs and shell builtins that can run or act on their arguments when they are the command's first word. */
-const runners = `${launchers}
-  \\. source cd pushd command builtin trap alias hash set unset export readonly local declare typeset read getopts let for case select function coproc
-  env nice ionice chrt taskset time timeout nohup setsid stdbuf flock watch unshare systemd-run start-stop-daemon busybox sg script screen
-  tmux at batch crontab parallel strace gdb find [gmn]?awk sed ed ex vim? make npx bundle rake psql mysql mariadb sqlite3 mongo(?:sh)?
+const runners = `${launchers} ${wrappers}
+  \\. source cd pushd trap alias hash set unset export readonly local declare typeset read getopts let for case select function coproc
+  start-stop-daemon sg script screen
+  tmux at batch crontab parallel gdb find [gmn]?awk sed ed ex vim? make npx bundle rake psql mysql mariadb sqlite3 mongo(?:sh)?
   redis-cli puppet bolt futurestore ansible(?:-playbook)? salt(?:-call)? systemctl service`;
-
-/** Builds a test for a command's word that ignores the directory, so `/bin/sh` counts as `sh`. */
-const programMatcher = (patterns: string): ((word: string) => boolean) => {
-  const names = anyOf(patterns);
-  return (word) => names.test(word.slice(word.lastIndexOf('/') + 1));
-};
 
 export const isInterpreter = programMatcher(interpreters);
 export const isLauncher = programMatcher(launchers);

@@ -157,6 +157,31 @@ test.each([
   'sh -c "deploy § now"',
   "sudo -u app /bin/bash -lc 'deploy §'",
   'ssh db1 deploy §',
+  ...[
+    '/usr/bin/ssh',
+    '"$HOME/bin/ssh"',
+    'timeout 60 ssh',
+    'timeout -k 5 --foreground 1m ssh',
+    'sudo -u deploy ssh',
+    '/usr/bin/sudo -nu deploy -- env -u A B=1 nice -n 5 ssh',
+    'nohup ssh',
+    'command ssh',
+    'flock -w 5 /run/lock ssh',
+    'runuser -u deploy -- ssh',
+    'sshpass -f password ssh',
+    'docker exec -i jump ssh',
+    'cat hosts | xargs -I {} ssh',
+    'if ! time ssh',
+  ].flatMap((ssh) => [
+    `${ssh} db1 deploy §`,
+    `${ssh} -p 22 db1 "deploy §"`,
+    `${ssh} db1 <<END\ndeploy §\nEND`,
+  ]),
+  'timeout 60 ssh -o "ProxyCommand=nc §" db1',
+  'timeout 60 ssh §',
+  'sudo -u app bash <<END\ndeploy §\nEND',
+  'sudo su - app <<END\ndeploy §\nEND',
+  'command eval deploy §',
   'eval deploy §',
   'sh <<END\ndeploy §\nEND',
 ])('a value with special characters is refused where no quoting helps: %s', (template) => {
@@ -168,8 +193,28 @@ test.each([
   ['§\n', 'a | b\n'],
   ['sh -c "§"', 'sh -c "a | b"'],
   ["ssh db1 '§'", "ssh db1 'a | b'"],
+  ["timeout 60 ssh -t -p 22 db1 '§'", "timeout 60 ssh -t -p 22 db1 'a | b'"],
 ])('a parameter that is a whole command stays one: %j', (template, line) => {
   expect(lineOf(template, 'a | b')).toBe(line);
+});
+
+test.each([
+  'grep ssh "§"',
+  'sudo -n grep ssh "§"',
+  'sudo -u app grep ssh "§"',
+  'timeout 60 journalctl -u ssh --grep "§"',
+  'timeout 60 ssh -i "§" db1 uptime',
+  'sudo -u app bash script.sh <<END\n§\nEND',
+])('a value that no second shell reads is accepted: %j', (template) => {
+  expect(lineOf(template, 'a | b')).toBe(template.replace('§', 'a | b'));
+});
+
+test.each([
+  ['sudo -u app V=§ deploy', "sudo -u app V='a b' deploy"],
+  ['timeout 60 /usr/bin/env -i V=§ deploy', "timeout 60 /usr/bin/env -i V='a b' deploy"],
+  ['sudo -E make V=§', 'sudo -E make V=a b'],
+])('no part of an assigned value becomes the program: %s', (template, line) => {
+  expect(lineOf(template, 'a b')).toBe(line);
 });
 
 test('a value is data in a check too, and in a command that is handed to a sub-plan', () => {
