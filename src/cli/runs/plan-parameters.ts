@@ -13,7 +13,7 @@ import type { DeclaredParameter, ParameterValue } from '../../orchestration/plan
 import { warningPrinter } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
-import { jsonParameters } from './task-words.ts';
+import { jsonParameters, readsFile } from './task-words.ts';
 import { namesFile, valueInFile } from './value-files.ts';
 
 export interface ParameterOptions {
@@ -98,6 +98,12 @@ const explicitPath = /^(?:\.{0,2}|~|[a-z]:)[/\\]/i;
 /** Ends lines with LF, and drops empty lines after a single one, such as a password. */
 const withPlainLines = (text: string): string => text.replaceAll(/\r\n?/g, '\n').replace(/^(.*)\n\s*$/, '$1');
 
+/** A file is how users pass a secret. For a `Sensitive` parameter, the compiler warns instead. */
+const warnOfPlainText = (environment: CommandEnvironment, subject: string): void =>
+  warningPrinter(environment)(
+    `a run stores ${subject} in plain text, except in parameters that a task marks as sensitive`,
+  );
+
 const valueOfFile = (
   environment: CommandEnvironment,
   name: string,
@@ -106,9 +112,13 @@ const valueOfFile = (
 ): string => {
   // The compiler reads it, as a list of nodes.
   if (selectors?.has(name) === true) return `@${path}`;
-  if (namesFile(environment, path)) return valueInFile(environment, name, path, withPlainLines);
-  const advice = 'for a string that starts with @, use --params';
   const isSensitive = parameters.some((one) => one.name === name && /\bSensitive\b/.test(one.type));
+  if (namesFile(environment, path)) {
+    const value = valueInFile(environment, name, path, withPlainLines);
+    if (!isSensitive) warnOfPlainText(environment, `the value of ${name}`);
+    return value;
+  }
+  const advice = 'for a string that starts with @, use --params';
   if (isSensitive || explicitPath.test(path))
     throw new UsageError(`the file for ${name} does not exist: check its path; ${advice}`);
   warningPrinter(environment)(`the value of ${name} names no file, so it is used as written: ${advice}`);
@@ -145,6 +155,8 @@ export const planParameters = async (
   const parameters = await parametersOf(environment, words, options, (name, path) =>
     valueOfFile(environment, name, path, declarations()),
   );
+  if (options.params !== undefined && readsFile(options.params))
+    warnOfPlainText(environment, 'the values of --params');
   const within: GivenParameters['within'] = (context) => {
     const { source } = context;
     const nodeList = (path: string): readonly string[] => {

@@ -31,7 +31,8 @@ const parseArgument = (
   }
   // With `isBare`, the parameter's declared type later decides whether the text is parsed as JSON.
   if (!text.startsWith('@')) return { value: text, isBare: true };
-  if (namesFile(environment, text.slice(1))) return { value: valueInFile(environment, name, text.slice(1)) };
+  if (namesFile(environment, text.slice(1)))
+    return { value: valueInFile(environment, name, text.slice(1)), isFromFile: true };
   throw new UsageError(
     `the file for ${name} cannot be read: for a string that starts with @, write ${name}:=JSON`,
   );
@@ -52,8 +53,11 @@ export const parseTaskArguments = (
   return found;
 };
 
+/** Whether the value of `--params` names a file or standard input. */
+export const readsFile = (option: string): boolean => option === '-' || option.startsWith('@');
+
 const paramsText = async (option: string, environment: CommandEnvironment): Promise<string> => {
-  if (option !== '-' && !option.startsWith('@')) return option;
+  if (!readsFile(option)) return option;
   let bytes: Uint8Array;
   try {
     bytes =
@@ -85,5 +89,6 @@ export const jsonParameters = async (
     throw new UsageError(
       'a name in --params must start with a lowercase letter, followed by lowercase letters, digits or _',
     );
-  return new Map(Object.entries(parameters).map(([name, value]) => [name, { value }]));
+  const origin = readsFile(option) && ({ isFromFile: true } as const);
+  return new Map(Object.entries(parameters).map(([name, value]) => [name, { value, ...origin }]));
 };

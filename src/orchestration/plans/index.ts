@@ -160,6 +160,7 @@ export {
 export { boltPlanName, isAdHoc, isAdHocName, runTitle, shownCause, withSelectors } from './runs/run-title.ts';
 export type * from './published/schedule.ts';
 export { taskValues, valueOfText } from './tasks/task-values.ts';
+export type { TaskValues } from './tasks/task-values.ts';
 export * from './tasks/tasks.ts';
 export * from './runs/view.ts';
 export * from './orders/work.ts';

@@ -57,6 +57,62 @@ describe.each([plan, task])('%s', (...command) => {
   });
 });
 
+describe('a password', () => {
+  write('password.txt', 'hunter2');
+  write('password.json', '{"word":"hunter2"}');
+  write('modules/shop/tasks/open.sh', '');
+  write('modules/shop/tasks/open.json', '{"parameters":{"word":{"type":"Optional[String]"},"user":{}}}');
+  write('modules/shop/tasks/marked.sh', '');
+  write('modules/shop/tasks/marked.json', '{"parameters":{"word":{"sensitive":true}}}');
+
+  const outcomeOf = async (...line: readonly string[]) => {
+    const cluster = new FakeCluster({
+      web1: nodeRecordOf({ takes: ['task', 'script'], knows: ['task', 'script'], catalogKey }),
+    });
+    const options = { workingDirectory: directory.path, client: cluster.client };
+    const { code, stderr } = await runCommand([...line, '--no-wait'], options);
+    expect(stderr).not.toContain('hunter2');
+    const isStored = cluster.matching('**').some(({ value }) => Buffer.from(value ?? []).includes('hunter2'));
+    return { code, isStored, warnings: stderr.split('\n').filter((text) => text.includes('in plain text')) };
+  };
+  const ofTask = (name: string, ...words: readonly string[]) =>
+    outcomeOf('task', 'run', `shop::${name}`, ...words, '--nodes', 'web1');
+  const encrypted = { code: 0, isStored: false, warnings: [] };
+  const warned = (text: string) => ({ code: 0, isStored: true, warnings: [expect.stringContaining(text)] });
+
+  test.each([['word=@password.txt'], ['--params', '@password.json']])(
+    'in %s is stored with a warning, unless the task or --sensitive marks it',
+    async (...words) => {
+      for (const name of ['set', 'open']) {
+        expect(await ofTask(name, ...words)).toEqual(warned('add --sensitive word'));
+        expect(await ofTask(name, ...words, '--sensitive', 'word')).toEqual(encrypted);
+      }
+      expect(await ofTask('marked', ...words)).toEqual(encrypted);
+      expect(await outcomeOf('plan', 'run', 'p.yaml', ...words)).toEqual(warned('a run stores'));
+    },
+  );
+
+  test.each(['wrod', 'word=hunter2'])('is not sent with --sensitive %s', async (name) => {
+    for (const taskName of ['set', 'open'])
+      expect(await ofTask(taskName, 'word=hunter2', '--sensitive', name)).toEqual({ ...encrypted, code: 2 });
+  });
+
+  test("in a plan's Sensitive parameter is warned of at each task that does not mark it", async () => {
+    const run = (step: string, type = 'Sensitive[String]', argument = 'key=@password.txt') => {
+      write('s.yaml', `parameters: { key: { type: '${type}' } }\nsteps: [{ name: a, ${step} }]`);
+      return outcomeOf('plan', 'run', 's.yaml', argument);
+    };
+    const step = (name: string, parameters: string): string =>
+      `task: shop::${name}, targets: web1, parameters: ${parameters}`;
+    const warning = warned('word gets a Sensitive value');
+    expect(await run(step('open', '{ word: $key, user: ann }'))).toEqual(warning);
+    expect(await run(step('set', '{ word: [{ url: "db://ann:$key@db1" }] }'))).toEqual(warning);
+    expect(await run(step('set', '$key'), 'Sensitive[Hash]', 'key=@password.json')).toEqual(warning);
+    expect(await run('plan: p, parameters: { word: $key }')).toEqual(warning);
+    expect(await run(step('marked', '{ word: $key }'))).toEqual(encrypted);
+  });
+});
+
 test('a plan drops empty lines after a single one, and other white space at the end is mentioned', async () => {
   write('word.txt', 'secret\r\n \r\n\r\n');
   expect((await sent(...plan, 'word=@word.txt')).word).toBe('secret');

@@ -32,6 +32,8 @@ export interface PlanArguments {
   readonly values: ReadonlyMap<string, Argument>;
   /** Where an outer plan passes the arguments. Problems are reported there, or else at the parameter's declaration. */
   readonly part?: YamlPart;
+  /** The arguments that have the value of an outer plan's `Sensitive` parameter. */
+  readonly sensitive?: ReadonlySet<string>;
 }
 
 const declarationKeywords = ['type', 'default', 'description'];

@@ -20,6 +20,7 @@ import type { PlanArguments, Values } from './parameters.ts';
 import { isMap, alreadyReported, YamlPart, readUnquoted } from './parts.ts';
 import { forMessage } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
+import { sensitiveArguments, sensitiveNames, warnOfUnmarkedSecrets } from './sensitive-parameters.ts';
 import { notExpanded } from './shell-line.ts';
 import { draftOf, kindOfStep, noExpressionsAdvice, stepName } from './step.ts';
 import type { StepDraft, StepKind } from './step.ts';
@@ -82,6 +83,7 @@ export interface FoundPlan {
 interface FileScope {
   readonly parameterValues: Values;
   readonly parameterNames: readonly string[];
+  readonly sensitiveNames: ReadonlySet<string>;
   /** As written in the file, so not necessarily strings. */
   readonly stepNames: ReadonlySet<unknown>;
   readonly timeoutMs: number;
@@ -155,6 +157,7 @@ export class PlanReader {
     const scope: FileScope = {
       parameterValues,
       parameterNames: namesDeclared(root),
+      sensitiveNames: sensitiveNames(root, parameterValues, planArguments.sensitive),
       stepNames: new Set(entries.map((entry) => entry.field('name')?.value)),
       timeoutMs: timeoutMs ?? defaultPlanTimeoutMs,
       planStack: [...enclosingPlans, name],
@@ -204,11 +207,16 @@ export class PlanReader {
     const substituted = original.copyWith({ value });
     const step = this.#hooks.step?.(substituted) ?? substituted;
     if (isCommandAnUnsetParameter(original, step)) return emptyItem(step, index);
-    return this.#readItem(step, index, scope);
+    return this.#readItem(step, index, scope, sensitiveArguments(original, step, scope.sensitiveNames));
   }
 
   /** Parses one step or sub-plan, with its dependencies. */
-  #readItem(step: YamlPart, index: number, { timeoutMs, planStack }: FileScope): Item | undefined {
+  #readItem(
+    step: YamlPart,
+    index: number,
+    { timeoutMs, planStack }: FileScope,
+    sensitive: ReadonlySet<string>,
+  ): Item | undefined {
     this.#stepCount += 1;
     if (this.#stepCount > stepsMax)
       return step.reportProblem(
@@ -218,8 +226,9 @@ export class PlanReader {
     const part = name === undefined ? step : step.copyWith({ where: `step ${name}` });
     const kind = kindOfStep(part);
     let content: Item['content'];
-    if (kind === 'plan') content = this.#readSubPlan(part, planStack);
+    if (kind === 'plan') content = this.#readSubPlan(part, planStack, sensitive);
     else if (kind !== undefined) content = this.#readDraft(part, kind, timeoutMs);
+    if (content?.kind === 'step') warnOfUnmarkedSecrets(part, content.draft.work, sensitive);
     // A step without a valid name is dropped only now, so that the problems of its content are reported too.
     if (name === undefined) return undefined;
     const require = part.field('require')?.texts();
@@ -286,7 +295,11 @@ export class PlanReader {
     return selected;
   }
 
-  #readSubPlan(step: YamlPart, planStack: readonly string[]): Item['content'] {
+  #readSubPlan(
+    step: YamlPart,
+    planStack: readonly string[],
+    sensitive: ReadonlySet<string>,
+  ): Item['content'] {
     const part = step.field('plan');
     const name = part?.text();
     const noop = step.field('noop')?.flag() ?? false;
@@ -302,7 +315,11 @@ export class PlanReader {
     if (planStack.length >= nestingMax)
       return part.reportProblem(`plans can be nested at most ${nestingMax} levels deep`);
     const readWith = (more: PlanArguments['values']): SubPlan | undefined => {
-      const found = this.readPlan(name, { values: new Map([...parameters, ...more]), part }, planStack);
+      const found = this.readPlan(
+        name,
+        { values: new Map([...parameters, ...more]), part, sensitive },
+        planStack,
+      );
       return (
         found && {
           items: found.items,
