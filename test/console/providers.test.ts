@@ -145,6 +145,44 @@ test('browsers that share a refresh token have their own logout and lifetime, an
   expect([await who(await logIn()), await who(third)]).toEqual([admitted, 401]);
 });
 
+test('a refresh that takes roles away is logged once', async () => {
+  await use('Authentik');
+  const ann = await logIn();
+  const losses = (): string[] => rig.log.filter((line) => line.includes('lost roles'));
+  const before = losses().length;
+  await afterRecheck(ann);
+  issuer.accounts.set('ann', { ...providers.Authentik.claims, groups: ['others'] });
+  expect([await afterRecheck(ann), await afterRecheck(ann)]).toEqual([[401], [401]]);
+  expect(losses().slice(before)).toEqual([expect.stringMatching(/"lost":\["developers"\].*earthlings/)]);
+});
+
+test.each<[Provider, string]>([
+  ['Authentik', 'login'],
+  ['Google', 'consent select_account'],
+])('after a refusal, "Try again" makes %s ask for the account', async (provider, prompt) => {
+  await use(provider);
+  const visitor = rig.visitor();
+  const refusal = await issuer.logIn(visitor, 'ann', { groups: [], email_verified: false });
+  expect(refusal.status).toBe(403);
+  const [, link = ''] = /href="([^"]+)">Try again/.exec(await refusal.text()) ?? [];
+  const { searchParams } = new URL((await visitor.fetch(link)).headers.get('location') ?? '');
+  expect(searchParams.get('prompt')).toBe(prompt);
+});
+
+test.each(['/logout', '/auth/logout'])(
+  'after %s, no login starts by itself until the next one',
+  async (path) => {
+    await use('Authentik');
+    const ann = await logIn();
+    await ann.submit(path, {});
+    const page = await ann.fetch('/login');
+    expect([page.status, await page.text()]).toEqual([200, expect.stringContaining('provider remains')]);
+    await issuer.logIn(ann, 'ann');
+    rig.aheadMs += 12 * 3_600_000;
+    expect((await ann.fetch('/login')).status).toBe(303);
+  },
+);
+
 test('the way to send the secret is found once, also if discovery does not list it', async () => {
   await use('Authentik', {}, { secretIn: 'body' });
   expect(await afterRecheck(await logIn())).toEqual([admitted]);

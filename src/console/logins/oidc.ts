@@ -71,6 +71,7 @@ const errorAt = (step: LoginStep, error: unknown): LoginError => {
 const requestedAccess = (
   { scopes, max_age: maxAgeMs }: OidcSettings,
   { authorization_endpoint: endpoint = '' }: oidc.ServerMetadata,
+  wantsOtherAccount: boolean,
 ): Readonly<Record<string, string>> => {
   const requestedScopes = new Set(['openid', ...scopes]);
   const parameters: Record<string, string> = {};
@@ -78,7 +79,10 @@ const requestedAccess = (
     // Google refuses the scope offline_access. It issues a refresh token only for access_type, and only when it asks for consent.
     requestedScopes.delete('offline_access');
     parameters['access_type'] = 'offline';
-    parameters['prompt'] = 'consent';
+    parameters['prompt'] = wantsOtherAccount ? 'consent select_account' : 'consent';
+  } else if (wantsOtherAccount) {
+    // Many providers ignore or refuse select_account, but the standard requires this one.
+    parameters['prompt'] = 'login';
   }
   if (maxAgeMs !== undefined) parameters['max_age'] = String(Math.floor(maxAgeMs / 1000));
   return { scope: [...requestedScopes].join(' '), ...parameters };
@@ -103,7 +107,7 @@ export class Oidc implements IdentityProvider {
     this.#logger = logger;
   }
 
-  async begin(): Promise<{ readonly flow: Flow; readonly url: string }> {
+  async begin({ wantsOtherAccount = false } = {}): Promise<{ readonly flow: Flow; readonly url: string }> {
     const flow = {
       state: oidc.randomState(),
       nonce: oidc.randomNonce(),
@@ -112,7 +116,7 @@ export class Oidc implements IdentityProvider {
     const configuration = await this.#configuration();
     const url = oidc.buildAuthorizationUrl(configuration, {
       redirect_uri: this.#callbackUrl,
-      ...requestedAccess(this.#settings, configuration.serverMetadata()),
+      ...requestedAccess(this.#settings, configuration.serverMetadata(), wantsOtherAccount),
       state: flow.state,
       nonce: flow.nonce,
       code_challenge: await oidc.calculatePKCECodeChallenge(flow.verifier),

@@ -62,12 +62,35 @@ export interface LoginChoices {
   readonly hasLdap: boolean;
   readonly next: string;
   readonly problem?: string;
+  readonly hasLoggedOut?: boolean;
+  /** Single sign-on must not just return the account that the provider remembers. */
+  readonly wantsOtherAccount?: boolean;
 }
 
-export const loginPage = ({ hasOidc, hasLdap, next, problem }: LoginChoices): Page => ({
-  title: 'Log in',
-  content: html`${alert(problem)}
-  ${hasOidc && html`<p><a href="/login/oidc?next=${encodeURIComponent(next)}">Log in with single sign-on</a></p>`}
+/** The query parameter of `/login` and `/login/oidc` for `wantsOtherAccount`. */
+export const otherAccountParameter = 'other_account';
+
+const singleSignOnLinks = ({ next, hasLoggedOut, wantsOtherAccount }: LoginChoices): Html => {
+  const usual = `/login/oidc?next=${encodeURIComponent(next)}`;
+  const other = `${usual}&${otherAccountParameter}`;
+  if (hasLoggedOut !== true)
+    return html`<p>
+      <a href="${wantsOtherAccount === true ? other : usual}">Log in with single sign-on</a>
+    </p>`;
+  return html`<p>
+      Your session at the identity provider remains, so anyone who uses this browser can log in as you. On a
+      shared computer, end that session too.
+    </p>
+    <p><a href="${usual}">Log in with single sign-on</a></p>
+    <p><a href="${other}">Use another account</a></p>`;
+};
+
+export const loginPage = (choices: LoginChoices): Page => ({ title: 'Log in', content: loginForms(choices) });
+
+const loginForms = (choices: LoginChoices): Html => {
+  const { hasOidc, hasLdap, next, problem, hasLoggedOut } = choices;
+  return html`${alert(problem)} ${hasLoggedOut === true && html`<p>Your session has ended.</p>`}
+  ${hasOidc && singleSignOnLinks(choices)}
   ${
     hasLdap &&
     html`<form method="post" action="/login/ldap">
@@ -85,8 +108,8 @@ export const loginPage = ({ hasOidc, hasLdap, next, problem }: LoginChoices): Pa
     html`<p>
       Ask an administrator for a login link. The command <code>futurestore console link</code> creates one.
     </p>`
-  }`,
-});
+  }`;
+};
 
 /** Only submitting the form consumes the link, because mail and chat services prefetch links. */
 export const linkPage = (secret: string): Page => ({

@@ -21,7 +21,15 @@ import type { Ldap } from './ldap.ts';
 import { useLoginLink } from './links.ts';
 import { nameFor } from './names.ts';
 import type { Flow, Oidc } from './oidc.ts';
-import { commandPage, linkPage, loginPage, messagePage, sendPage, sessionPage } from './pages.ts';
+import {
+  commandPage,
+  linkPage,
+  loginPage,
+  messagePage,
+  otherAccountParameter,
+  sendPage,
+  sessionPage,
+} from './pages.ts';
 import type { LoginChoices } from './pages.ts';
 import { withDirectoryEntry } from './same-people.ts';
 import { confirmationCodeOf, hashedId, isSecret, newSecret } from './secrets.ts';
@@ -34,6 +42,11 @@ const oidcLoginTimeoutMs = 10 * 60_000;
 const attemptsPerAddressMax = 60;
 const failuresPerNameMax = 10;
 const groupsShownMax = 30;
+
+/** While a browser has this cookie, only a click starts a login. Otherwise any of its open tabs would undo a logout. */
+const loggedOutCookie = 'logged-out';
+/** The longest that browsers allow, because a tab can sleep for weeks. */
+const loggedOutMs = 400 * 86_400_000;
 
 export interface LoginsOptions {
   readonly settings: ConsoleSettings;
@@ -95,7 +108,7 @@ export class Logins {
 
   get routes(): readonly Route[] {
     return [
-      this.#pageRoute('GET', '/login', (call, fields) => this.#showLogin(call, returnPathOf(fields))),
+      this.#pageRoute('GET', '/login', (call, fields) => this.#showLogin(call, fields)),
       this.#pageRoute('GET', '/login/link', ({ response }, fields) =>
         sendPage(response, 200, linkPage(fields.get('secret') ?? '')),
       ),
@@ -104,7 +117,7 @@ export class Logins {
       ),
       this.#pageRoute('GET', '/login/command', (call, fields) => this.#authorizeCommand(call, fields)),
       this.#pageRoute('POST', '/login/command', (call, fields) => this.#authorizeCommand(call, fields)),
-      this.#pageRoute('POST', '/logout', (call) => this.#logOut(call)),
+      this.#pageRoute('POST', '/logout', (call) => this.#logOutWithPage(call)),
       ...this.#oidcRoutes(),
       ...this.#ldapRoutes(),
       { method: 'POST', path: '/auth/token', isPublic: true, handle: (call) => this.#issueToken(call) },
@@ -116,9 +129,7 @@ export class Logins {
     const { oidc } = this.#options;
     if (oidc === undefined) return [];
     return [
-      this.#pageRoute('GET', '/login/oidc', (call, fields) =>
-        this.#redirectToProvider(call, oidc, returnPathOf(fields)),
-      ),
+      this.#pageRoute('GET', '/login/oidc', (call, fields) => this.#redirectToProvider(call, oidc, fields)),
       this.#pageRoute('GET', callbackPath, (call) => this.#handleCallback(call, oidc)),
     ];
   }
@@ -148,7 +159,14 @@ export class Logins {
         const isRateLimited = status === 429;
         if (!isRateLimited) this.#logRefusal(call, error);
         for (const [name, value] of Object.entries(headers)) call.response.setHeader(name, value);
-        const page = messagePage('Cannot log in', capitalize(message), `${settings.url}/login`, 'Try again');
+        // The provider would send the refused account back at once.
+        const query = path === callbackPath && status === 403 ? `?${otherAccountParameter}` : '';
+        const page = messagePage(
+          'Cannot log in',
+          capitalize(message),
+          `${settings.url}/login${query}`,
+          'Try again',
+        );
         return sendPage(call.response, status, page);
       }
     };
@@ -176,8 +194,9 @@ export class Logins {
     return { hasOidc: this.#options.oidc !== undefined, hasLdap: this.#options.ldap !== undefined, next };
   }
 
-  async #showLogin(call: Call, next: string): Promise<void> {
+  async #showLogin(call: Call, fields: URLSearchParams): Promise<void> {
     const { callers, oidc, ldap } = this.#options;
+    const next = returnPathOf(fields);
     const session = await callers.find(call.request);
     if (session !== undefined) {
       // The visitor is already logged in. Show the session, and whether the servers accept it.
@@ -187,14 +206,22 @@ export class Logins {
       );
       return sendPage(call.response, 200, sessionPage(session, next, problem));
     }
-    if (oidc !== undefined && ldap === undefined) return this.#redirectToProvider(call, oidc, next);
-    return sendPage(call.response, 200, loginPage(this.#choices(next)));
+    const wantsOtherAccount = fields.has(otherAccountParameter);
+    const hasLoggedOut = !wantsOtherAccount && callers.cookie(call.request, loggedOutCookie) !== undefined;
+    if (oidc !== undefined && ldap === undefined && !hasLoggedOut)
+      return this.#redirectToProvider(call, oidc, fields);
+    return sendPage(
+      call.response,
+      200,
+      loginPage({ ...this.#choices(next), hasLoggedOut, wantsOtherAccount }),
+    );
   }
 
-  async #redirectToProvider(call: Call, oidc: Oidc, next: string): Promise<void> {
+  async #redirectToProvider(call: Call, oidc: Oidc, fields: URLSearchParams): Promise<void> {
     const { key, callers, now } = this.#options;
     this.#countAttempt(call);
-    const { flow, url } = await oidc.begin();
+    const { flow, url } = await oidc.begin({ wantsOtherAccount: fields.has(otherAccountParameter) });
+    const next = returnPathOf(fields);
     const pendingLogin: PendingOidcLogin = { flow, next, untilMs: now() + oidcLoginTimeoutMs };
     const sealed = key.seal(`login ${flow.state}`, pendingLogin);
     callers.setCookie(
@@ -294,6 +321,8 @@ export class Logins {
     await sessions.add(hashedId(secret), login);
     logger.info({ ...logFields, from: this.#address(call) }, 'logged in');
     callers.setCookie(call.response, 'session', secret, settings.session.lifetime);
+    if (callers.cookie(call.request, loggedOutCookie) !== undefined)
+      this.#deleteCookie(call.response, loggedOutCookie);
     redirect(call, next);
   }
 
@@ -328,9 +357,18 @@ export class Logins {
   async #logOut({ request, response }: Call): Promise<void> {
     const { callers, sessions } = this.#options;
     const id = callers.sessionId(request);
-    if (id !== undefined) await sessions.end(id);
-    this.#deleteCookie(response, 'session');
-    sendPage(response, 200, messagePage('Logged out', 'Your session has ended.', '/login', 'Log in again'));
+    const isBrowser = bearerOf(request) === undefined;
+    // This is set first, because the session may end although the request to the servers fails.
+    if (isBrowser) callers.setCookie(response, loggedOutCookie, 'yes', loggedOutMs);
+    if (id === undefined) return;
+    await sessions.end(id);
+    if (isBrowser) this.#deleteCookie(response, 'session');
+  }
+
+  async #logOutWithPage(call: Call): Promise<void> {
+    await this.#logOut(call);
+    const page = loginPage({ ...this.#choices('/'), hasLoggedOut: true });
+    sendPage(call.response, 200, { ...page, title: 'Logged out' });
   }
 
   /** Issues a token for the servers. A cookie is not accepted, so that a script in the page cannot obtain a token and leak it. */
@@ -343,10 +381,9 @@ export class Logins {
   }
 
   /** The logout for the command and for scripts in the page, which need no HTML in reply. */
-  async #endSession({ request, response }: Call): Promise<void> {
-    const id = this.#options.callers.sessionId(request);
-    if (id !== undefined) await this.#options.sessions.end(id);
-    response.writeHead(204).end();
+  async #endSession(call: Call): Promise<void> {
+    await this.#logOut(call);
+    call.response.writeHead(204).end();
   }
 }
 

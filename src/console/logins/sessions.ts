@@ -231,7 +231,21 @@ export class Sessions {
       return;
     }
     const confirmed = { ...login, groups, credentials, checkedAtMs: startMs, claimedUntilMs: 0 };
-    await this.#write(id, confirmed, expiresAtMs, ifUnchanged);
+    const isSaved = (await this.#write(id, confirmed, expiresAtMs, ifUnchanged)) !== undefined;
+    if (isSaved) this.#logLostRoles(login, groups);
+  }
+
+  /** The cause can also be a provider that omits the groups from refreshed tokens. */
+  #logLostRoles({ kind, name, groups: groupsBefore }: ProviderLogin, groups: readonly string[]): void {
+    const { settings, logger } = this.#options;
+    const roles = rolesOf(settings, name, groups);
+    const lost = rolesOf(settings, name, groupsBefore).filter((role) => !roles.includes(role));
+    if (lost.length === 0) return;
+    const lostGroups = groupsBefore.filter((group) => !groups.includes(group));
+    logger.warn(
+      { name, with: kind, lost, roles, lostGroups },
+      'a session lost roles, because the identity provider no longer reports their groups',
+    );
   }
 
   async #read(id: string): Promise<StoredSession | undefined> {
