@@ -5,8 +5,6 @@ class futurestore::package {
   contain futurestore::repository
 
   if $futurestore::ensure == 'absent' {
-    $data = '/var/lib/futurestore-server'
-    $is_empty_disk = "(mountpoint -q ${data} && test -z \"$(ls -A ${data})\")"
     # Remove the node from selectors such as `web*` immediately. Purge the package even if the servers are down or refuse the node.
     exec { "/usr/bin/futurestore delete --timeout 5s nodes/${trusted['certname']}/relay || true":
       # Without a cache directory, the command leaves no compiled code in root's home.
@@ -15,21 +13,14 @@ class futurestore::package {
     }
     -> package { 'futurestore': ensure => purged }
     # Only Debian's packages remove these themselves.
-    -> file { [
+    -> futurestore::removal { 'the configuration and the data':
+      paths => [
         '/etc/futurestore', '/etc/default/futurestore.rpmsave', '/etc/default/futurestore.rpmnew',
         '/etc/systemd/system/futurestore-relay.service.d', '/etc/systemd/system/futurestore-server.service.d',
         '/etc/systemd/system/futurestore-puppetdb.service.d', '/var/cache/futurestore-restore',
         '/var/lib/futurestore-relay', '/var/lib/futurestore-server-marks', '/var/lib/futurestore-console',
-      ]:
-        ensure => absent,
-        force  => true,
-        backup => false,
-    }
-    # If a disk is mounted there, the directory can only be emptied.
-    -> exec { "rm -rf ${data} || ${is_empty_disk}":
-      provider => shell,
-      path     => ['/usr/bin', '/bin'],
-      unless   => "test ! -e ${data} || ${is_empty_disk}",
+        '/var/lib/futurestore-server',
+      ],
     }
     -> user { ['futurestore', 'futurestore-console', 'futurestore-puppetdb']: ensure => absent }
   } else {

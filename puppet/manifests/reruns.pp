@@ -80,7 +80,7 @@ class futurestore::reruns {
     }
   } elsif $facts.get('futurestore.puppetdb_service') {
     service { 'futurestore-puppetdb': ensure => stopped, enable => false }
-    -> file { ["${drop_in}/reruns.conf", $directory]: ensure => absent, force => true, backup => false }
+    -> futurestore::removal { 'the files of the PuppetDB service': paths => ["${drop_in}/reruns.conf", $directory] }
     ~> exec { '/bin/systemctl daemon-reload # futurestore-puppetdb': refreshonly => true }
   }
 }

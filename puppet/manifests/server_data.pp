@@ -82,7 +82,7 @@ class futurestore::server_data (
     exec { 'futurestore: restore the snapshot':
       # A cached catalog can be applied again after the restore.
       command     => @("END"/L),
-        trap 'rm -rf ${files}' EXIT; test -e ${marker} && exit; \
+        trap 'rm -f ${files}/key ${files}/snapshot ${files}/server.yaml; rmdir ${files} || true' EXIT; test -e ${marker} && exit; \
         install -d -o futurestore -g futurestore -m 700 ${state} ${state}-marks && \
         runuser -u futurestore -- futurestore snapshot restore snapshot ${key} --sha256 ${restore['sha256']} \
         --config server.yaml --data-in ${state}

@@ -32,7 +32,7 @@ const home = 'usr/lib/futurestore';
 const command = '/usr/bin/futurestore';
 const unitDirectory = 'usr/lib/systemd/system';
 
-const scripts: PackageParts['scripts'] = {
+const scriptsOf = (root: string): PackageParts['scripts'] => ({
   installed: `getent group futurestore >/dev/null || groupadd --system futurestore
 getent passwd futurestore >/dev/null ||
   useradd --system --gid futurestore --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin futurestore
@@ -52,16 +52,15 @@ fi
   systemctl daemon-reload
 fi
 `,
-  purged: `rm -rf /etc/futurestore /etc/systemd/system/futurestore-relay.service.d \\
+  purged: `${readFileSync(join(root, 'puppet', 'templates', 'except-mounts.sh.epp'), 'utf8')}
+except_mounts delete /etc/futurestore /etc/systemd/system/futurestore-relay.service.d \\
   /etc/systemd/system/futurestore-server.service.d /var/lib/futurestore-relay /var/lib/futurestore-server-marks \\
-  /var/lib/futurestore-console /etc/systemd/system/futurestore-puppetdb.service.d
-# If a disk is mounted there, the directory can only be emptied.
-rm -rf /var/lib/futurestore-server || [ -z "$(ls -A /var/lib/futurestore-server)" ]
+  /var/lib/futurestore-console /etc/systemd/system/futurestore-puppetdb.service.d /var/lib/futurestore-server
 if getent passwd futurestore >/dev/null; then
   userdel futurestore
 fi
 `,
-};
+});
 
 const defaults = `# Options for the Futurestore services. After a change, run: systemctl restart futurestore-relay futurestore-server
 
@@ -174,6 +173,6 @@ export const packageParts = (root: string, node?: NodeBinary, version = builtVer
       ),
       file('usr/share/doc/futurestore/copyright', licenses(root, node)),
     ]),
-    scripts,
+    scripts: scriptsOf(root),
   };
 };

@@ -7,10 +7,10 @@ import {
   openSync,
   readdirSync,
   readSync,
-  rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { removeExceptMounts } from '../lib/mounts/index.ts';
 import { readFileIfThere } from './orders/task.ts';
 
 export interface Files {
@@ -67,5 +67,5 @@ export const systemFiles: Files = {
     }
   },
   stat: (path) => statSync(path),
-  remove: (path) => rmSync(path, { recursive: true, force: true }),
+  remove: removeExceptMounts,
 };

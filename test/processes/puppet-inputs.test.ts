@@ -662,9 +662,10 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
         /^ExecStart=\/usr.* --nodes none.invalid --url https:\/\/localhost:8081 --url https:\/\/localhost:8082 --recheck 1m$/m,
       );
       const facts = { futurestore: { ...nodeFacts.futurestore, puppetdb_service: true } };
-      expect(parametersOf(await catalogOf('puppet', { facts }), '/etc/futurestore/reruns')).toMatchObject({
-        ensure: 'absent',
-      });
+      const removal = 'futurestore: remove the files of the PuppetDB service';
+      expect(parametersOf(await catalogOf('puppet', { facts }), removal)?.['command']).toMatch(
+        /delete .* \/etc\/futurestore\/reruns$/,
+      );
     });
 
     test.each([

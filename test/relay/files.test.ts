@@ -13,7 +13,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import {
   afterAll,
   afterEach,
@@ -184,6 +184,23 @@ describe('file upload', () => {
     );
     await file(['upload', 'app', remote('app/')]);
     expect(readdirSync(remote('app'))).toEqual(['app', 'data']);
+  });
+
+  test("refuses a source that means a directory's contents to cp, and its advice works", async () => {
+    write(local('build/index.html'), 'new');
+    write(remote('site/index.html'), 'old');
+    const refusal = expect.stringMatching(/means a directory's contents.*name the source site/) as string;
+    for (const source of ['build/.', 'build/./'])
+      expect(await file(['upload', source, remote('site')])).toMatchObject({ code: 2, reason: refusal });
+    write(local('up.yaml'), `steps: [{ name: a, upload: build/., destination: ${remote()}, targets: web1 }]`);
+    expect(await operator.run(['plan', 'run', 'up.yaml'])).toMatchObject({ code: 2, stderr: refusal });
+    expect(readdirSync(remote('site'))).toEqual(['index.html']);
+
+    symlinkSync('build', local('site'));
+    expect((await file(['upload', 'site', `${remote()}/`, '--replace'])).code).toBe(0);
+    expect(readFileSync(remote('site/index.html'), 'utf8')).toBe('new');
+    for (const source of ['build/', '.']) expect((await file(['upload', source, remote()])).code).toBe(0);
+    expect(readdirSync(remote()).toSorted()).toEqual(['build', basename(local()), 'site'].toSorted());
   });
 
   test('reports a changed mode, and sets the mode of a plan step', async () => {

@@ -1,7 +1,12 @@
 /** The commands `file upload` and `file download`. */
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { attachTransfer, signedProgram, uploadSource } from '../../orchestration/operations/index.ts';
+import {
+  attachTransfer,
+  signedProgram,
+  uploadSource,
+  uploadSourceProblem,
+} from '../../orchestration/operations/index.ts';
 import type { AttachedWork, OperationContext, Targets } from '../../orchestration/operations/index.ts';
 import {
   fileModeDescription,
@@ -64,6 +69,8 @@ const upload = (
   if (mode !== undefined && !isFileMode(mode)) throw badOption('--mode', mode, `not ${fileModeDescription}`);
   if (owner !== undefined && !isFileOwner(owner))
     throw badOption('--owner', owner, `not ${fileOwnerDescription}`);
+  const problem = uploadSourceProblem(path);
+  if (problem !== undefined) throw new UsageError(problem);
   const source = uploadSource(path, workingDirectory, workingDirectory, options);
   if (source === undefined)
     throw new UsageError(`there is no file ${path}: give a local path, or MODULE/FILE`);

@@ -56,7 +56,7 @@ export type { CheckReport } from './plans/check-report.ts';
 export { addCatalog, checkPlan, checkTimeMsMax } from './plans/check.ts';
 export type { CheckRequest, KnownCatalogs, PlanFindings } from './plans/check.ts';
 export { preparePlan } from './plans/compile.ts';
-export { namedPlans, planDirectory, uploadSource } from './plans/plan-directory.ts';
+export { namedPlans, planDirectory, uploadSource, uploadSourceProblem } from './plans/plan-directory.ts';
 export { planTexts } from './plans/plan-source.ts';
 export type { PlanSource } from './plans/plan-source.ts';
 export { besideIsPublishers, listPublications, showPublication } from './publications/known-publications.ts';

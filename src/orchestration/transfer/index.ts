@@ -7,6 +7,7 @@
  * Guarantees:
  * - A receiver's memory is limited, whatever the other end sends.
  * - Received files are written only below a private staging directory, and appear at their destination by a rename.
+ * - A destination with a mount in it is never replaced.
  */
 export { Channel, disconnectedMsMax, StreamEnded } from './channel.ts';
 export type { ByteStream } from './channel.ts';
@@ -16,6 +17,6 @@ export { expectNote, readNote, sendBytes, sendNote } from './notes.ts';
 export type { Verdict } from './notes.ts';
 export { treeContentOf, pathIn, sendTree, treeSizeOf } from './read-tree.ts';
 export type { ReadOptions } from './read-tree.ts';
-export { Staging } from './staging.ts';
+export { checkNoMounts, Staging } from './staging.ts';
 export { isSameContent } from './tree-sum.ts';
 export { receiveTree } from './write-tree.ts';

@@ -10,14 +10,26 @@ import {
   openSync,
   renameSync,
   rmdirSync,
-  rmSync,
   statfsSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
+import { mountsIn, removeExceptMounts } from '../../lib/mounts/index.ts';
 import { amountOfBytes } from '../../lib/text/index.ts';
 import { TransferError } from './errors.ts';
 import { flush } from './new-file.ts';
+
+const mountsShownMax = 5;
+
+/** Refuses to replace `target` if that would move a mount, or delete its files. `shownPath` names the target for the user. */
+export const checkNoMounts = (target: string, shownPath: string): void => {
+  const mounts = mountsIn(target);
+  if (mounts.length === 0) return;
+  const more = mounts.length > mountsShownMax ? ` and ${mounts.length - mountsShownMax} more places` : '';
+  throw new TransferError(
+    `${shownPath} cannot be replaced, because a file system is mounted at ${mounts.slice(0, mountsShownMax).join(', ')}${more}: unmount it first, or transfer the other entries one by one`,
+  );
+};
 
 export class Staging {
   readonly name = `.futurestore-${randomBytes(8).toString('hex')}`;
@@ -58,16 +70,19 @@ export class Staging {
 
   /**
    * Moves the new entry to `name` in the parent directory. A rename replaces a file with a file by itself, but not if either entry is a
-   * directory. In that case, `replaces` allows moving the old entry aside first.
+   * directory. In that case, `replaces` allows moving the old entry aside first. `shownPath` names the target in errors.
    */
-  async commit(name: string, replaces: boolean): Promise<void> {
+  async commit(name: string, replaces: boolean, shownPath = name): Promise<void> {
     const target = join(this.#parent, name);
     // Keep the old entry outside the staging directory, which is deleted if this process dies before the new entry is in place.
     const asidePath = join(this.#parent, `${this.name}.old`);
     const existing = replaces ? lstatSync(target, { throwIfNoEntry: false }) : undefined;
     const mustMoveAside =
       existing !== undefined && (existing.isDirectory() || lstatSync(this.path).isDirectory());
-    if (mustMoveAside) renameSync(target, asidePath);
+    if (mustMoveAside) {
+      checkNoMounts(target, shownPath);
+      renameSync(target, asidePath);
+    }
     try {
       renameSync(this.path, target);
     } catch (error) {
@@ -82,8 +97,7 @@ export class Staging {
 
   remove(): void {
     try {
-      for (const name of ['new', 'old'])
-        rmSync(join(this.#directory, name), { recursive: true, force: true });
+      for (const name of ['new', 'old']) removeExceptMounts(join(this.#directory, name));
       rmdirSync(join(this.#parent, this.name));
     } catch {
       // What is left is hidden and private, and must not change the outcome of the transfer.

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
+import { mountsIn } from '../../lib/mounts/index.ts';
 import { programEnvironment, proxyExceptions, siteEnvironment } from './program-environment.ts';
 import { filesDirectoryName, orderMarkerVariable } from './task.ts';
 import type { Command } from './task.ts';
@@ -118,8 +119,11 @@ const createTemporaryCopy = (files: string, directory: string, account: Account)
   // This fails if another user has already created the directory.
   mkdirSync(directory, { mode: 0o700 });
   // Unlike `rmSync`, rm cannot be led elsewhere by a user who replaces a directory with a link meanwhile.
-  const remove = (): void =>
-    void spawnSync(systemProgram('rm'), ['-rf', '--', directory], { stdio: 'ignore' });
+  const remove = (): void => {
+    // rm would also delete the files of a share that the program has left mounted there.
+    if (mountsIn(directory).length === 0)
+      spawnSync(systemProgram('rm'), ['-rf', '--', directory], { stdio: 'ignore' });
+  };
   try {
     copyFiles(files, directory, account);
   } catch (error) {

@@ -16,13 +16,13 @@ import {
   readFileSync,
   realpathSync,
   renameSync,
-  rmSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
 import process from 'node:process';
 import { pathToFileURL, fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { removeExceptMounts } from '../../../lib/mounts/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
 import type { Versions } from '../../../relay/index.ts';
 import { unsafeDirectoryProblem } from '../own-directory.ts';
@@ -78,7 +78,7 @@ const unpackVersion = async (stateDirectory: string, archive: Uint8Array, digest
       `${problem}, so updates cannot be stored there: make the relay's user the directory's owner, with mode 0700`,
     );
   const target = join(versionsIn(stateDirectory), digest);
-  rmSync(target, { recursive: true, force: true });
+  removeExceptMounts(target);
   mkdirSync(target, { recursive: true, mode: 0o700 });
   try {
     await unpackFiles(archive, target);
@@ -86,7 +86,7 @@ const unpackVersion = async (stateDirectory: string, archive: Uint8Array, digest
     await promisify(execFile)(process.execPath, [scriptIn(target), '--version'], { timeout: 60_000 });
   } catch (error) {
     // Free the space: the disk may be full.
-    rmSync(target, { recursive: true, force: true });
+    removeExceptMounts(target);
     throw error;
   }
 };
@@ -112,7 +112,7 @@ const keepRunningVersion = (stateDirectory: string, running: string | undefined)
     writeChoice(directory, { installed: choice.installed, good: choice.tried.digest });
   const namesToKeep = new Set([choiceFile, running, choice.tried?.digest]);
   for (const name of readdirSync(directory))
-    if (!namesToKeep.has(name)) rmSync(join(directory, name), { recursive: true, force: true });
+    if (!namesToKeep.has(name)) removeExceptMounts(join(directory, name));
 };
 
 /** A new version is kept once it has been connected this long, which is enough to expose basic faults. */

@@ -10,6 +10,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import {
+  checkNoMounts,
   expectNote,
   fileProblem,
   readNote,
@@ -79,24 +80,26 @@ const receiveDownload = async (
 ): Promise<string> => {
   const directory = directoryOf(node);
   const path = join(directory, name);
+  const shownPath = `${path} on the caller's machine`;
   let staging: Staging | undefined;
   reportProgress(0, totalBytes);
   await waitForTransferSlot();
   try {
     mkdirSync(directory, { recursive: true });
+    checkNoMounts(path, shownPath);
     // The files arrive in a temporary directory, and are moved into place only when they are complete.
     staging = new Staging(directory);
-    staging.checkSpace(totalBytes, `${path} on the caller's machine`);
+    staging.checkSpace(totalBytes, shownPath);
     await sendNote(channel, { kind: 'ready' });
     await receiveTree(channel, staging.path, {
       modeMask: downloadModeMask,
       progress: (bytes) => reportProgress(bytes, Math.max(bytes, totalBytes)),
     });
     const replaceExisting = true;
-    await staging.commit(name, replaceExisting);
+    await staging.commit(name, replaceExisting, shownPath);
     return path;
   } catch (error) {
-    throw fileProblem(`cannot write ${path} on the caller's machine`, error);
+    throw fileProblem(`cannot write ${shownPath}`, error);
   } finally {
     staging?.remove();
   }

@@ -56,6 +56,12 @@ const unknownPlan = (text: string, root: string): Error => {
 /** `MODULE/FILE`, such as `nginx/conf/site.conf`. */
 const moduleFilePattern = /^([a-z][a-z0-9_]*)\/(.+)$/s;
 
+/** To cp, scp and rsync, `build/.` means the directory's contents. An upload would put `build` itself into an existing destination. */
+export const uploadSourceProblem = (path: string): string | undefined =>
+  /\/\.\/*$/.test(path)
+    ? `the source ${path} means a directory's contents, which an upload cannot merge into the destination. To upload the directory itself, omit the final dot. To replace a directory such as /srv/site, name the source site (a link will do), and upload it to /srv/ with --replace, or replace: true in a plan`
+    : undefined;
+
 /**
  * Finds the file to upload, and returns its absolute path. `path` is relative to `directory`. If nothing is there, it is read as
  * `MODULE/FILE`, as in Bolt: a file in a Puppet module of the project at `root`.
@@ -126,6 +132,8 @@ const openPlan = (nameOrPath: string, root: string, options: PlanDirectoryOption
       }
     },
     upload: (path, planFile) => {
+      const problem = uploadSourceProblem(path);
+      if (problem !== undefined) return problem;
       const found = uploadSource(path, resolve(root, dirname(planFile)), root, options);
       if (found === undefined)
         return `there is no file ${path}: the path is relative to the plan, or MODULE/FILE`;

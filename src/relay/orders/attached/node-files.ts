@@ -20,6 +20,7 @@ import { basename, dirname, join } from 'node:path';
 import { amountOfBytes } from '../../../lib/text/index.ts';
 import type { FileContent, OrderResult, Placement } from '../../../orchestration/plans/index.ts';
 import {
+  checkNoMounts,
   treeContentOf,
   EntryReport,
   fileProblem,
@@ -177,7 +178,10 @@ export const receiveUpload = async (upload: Upload, context: UploadContext): Pro
       await sendNote(channel, { kind: 'ready', isUnchanged: true });
       return { outcome: 'unchanged', text: `${path} is up to date`, data };
     }
-    const obstacle = place === 'ambiguous' ? ambiguityProblem(upload) : obstacleAt(target, upload);
+    if (place === 'ambiguous') throw new TransferError(`${path} ${ambiguityProblem(upload)}`);
+    // This comes first, so that the user is not advised to try --replace.
+    checkNoMounts(target, path);
+    const obstacle = obstacleAt(target, upload);
     if (obstacle !== undefined) throw new TransferError(`${path} ${obstacle}`);
 
     staging = new Staging(checkedParent);
@@ -197,7 +201,7 @@ export const receiveUpload = async (upload: Upload, context: UploadContext): Pro
     const changes = accessChanges(target, staging.path, path);
     // Record the directory before it appears, so that `placeOf` recognises a repeated upload even after a crash.
     if (place === 'destination' && content.isDirectory === true) uploaded?.add(upload);
-    await staging.commit(basename(path), upload.replace === true);
+    await staging.commit(basename(path), upload.replace === true, path);
     const remark = changes.count === 0 ? '' : `; changed the access to ${changes.text}`;
     return {
       outcome: 'changed',
