@@ -115,6 +115,30 @@ test.each([resume, rerun])('$name refuses signed work, also if no button has off
   expect(newRuns()).toEqual([]);
 });
 
+test('a node that was left half-way is named in the dialog, and nothing starts before that was seen', async () => {
+  const plan = planOfWork('release', agent, ['web1'], { concurrency: 1 });
+  started({ ...plan, steps: plan.steps.flatMap((step) => [{ ...step, name: 'drain' }, step]) });
+  const steps: PlanResult['steps'] = [
+    { name: 'drain', outcome: 'changed', done: ['web1'], leftOut: {} },
+    { name: 'release', outcome: 'failed', done: [], leftOut: { web1: { outcome: 'failed' } } },
+  ];
+  write(planResultKey('release', run), writePlanResult({ outcome: 'failed', steps }), orchestratorName);
+  const plans = plansSnapshot(facts.plans);
+  const shown = plans.runs[0]?.resumption()?.warnings ?? [];
+  expect(shown).toEqual([expect.stringContaining('continues at step release without repeating drain')]);
+
+  const state = { kind: 'connected', server: { serverName: 'one', principal: 'operators:admin' } };
+  const actor = {
+    client: { ...cluster.client, state } as Client,
+    principal: 'operators:admin',
+    nowMs: () => nowMs,
+  };
+  expect(await performAction(actor, plans, resume, [])).toMatchObject({ isHeld: true, warnings: shown });
+  expect(newRuns()).toEqual([]);
+  await performAction(actor, plans, resume, shown);
+  expect(newRuns()).toHaveLength(1);
+});
+
 test('a run that has succeeded is not resumed', async () => {
   finished(agent, 'ok');
   await expect(click(resume)).rejects.toThrow('succeeded, so there is nothing to resume');

@@ -51,6 +51,7 @@ export {
 } from './engine/queue-place.ts';
 export { LastRuns, type LeftHalfWay } from './engine/last-runs.ts';
 export { rolloutOfOrder, rolloutsOf } from './engine/rollouts.ts';
+export { halfWayWarnings } from './engine/resume-assumptions.ts';
 export { withLoopsFolded, withoutIdleIterations } from './runs/loop-view.ts';
 export { missedCleanupsText } from './engine/words.ts';
 export { expandedText } from './records/compression.ts';
@@ -62,7 +63,7 @@ export {
   withIterationFields,
   parseStepName,
 } from './loops.ts';
-export { listedSteps, nodePlaceholder, sharedNameOf, type ListedStep } from './listed-steps.ts';
+export { listedSteps, nodePlaceholder, sharedNameOf, withLoopNode, type ListedStep } from './listed-steps.ts';
 export { concurrencyOf, dependenciesOf, isBlockedByWindow } from './engine/rules.ts';
 export { attemptOrderKey } from './engine/target-state.ts';
 export { planView } from './engine/view.ts';

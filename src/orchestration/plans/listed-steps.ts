@@ -10,6 +10,8 @@ import type { Step } from './plan.ts';
 export interface ListedStep extends Step {
   /** In a loop, each copy runs only on its iteration's node. `targets` has those of all copies. */
   readonly runsOnLoopNode?: boolean;
+  /** In a loop: the nodes whose copies it stands for. */
+  readonly loopNodes?: readonly string[];
 }
 
 export const nodePlaceholder = '<node>';
@@ -62,8 +64,7 @@ interface Copy {
 const contentOf = (step: Step): string =>
   jsonText({ ...step, targets: [], iteration: undefined, signedPlan: undefined });
 
-/** Guesses at where the node was filled in. Its name can also be there by chance. */
-const templatesOf = ({ step, node }: Copy): readonly Step[] => {
+const withTexts = <Listed extends Step>(step: Listed, change: (text: string) => string): Listed => {
   const { work, check, reboot, turn, only } = step;
   const texts = {
     work,
@@ -72,12 +73,19 @@ const templatesOf = ({ step, node }: Copy): readonly Step[] => {
     ...(turn && { turn }),
     ...(only && { only }),
   };
-  return [
-    { ...step, ...mapStrings(texts, (text) => withNodePlaceholder(text, node)) },
-    { ...step, ...mapStrings(texts, (text) => text.replaceAll(node, nodePlaceholder)) },
-    step,
-  ];
+  return { ...step, ...mapStrings(texts, change) };
 };
+
+/** The entry with the work that it has for one node of its loop. */
+export const withLoopNode = (step: ListedStep, node: string): ListedStep =>
+  withTexts(step, (text) => text.replaceAll(nodePlaceholder, () => node));
+
+/** Guesses at where the node was filled in. Its name can also be there by chance. */
+const templatesOf = ({ step, node }: Copy): readonly Step[] => [
+  withTexts(step, (text) => withNodePlaceholder(text, node)),
+  withTexts(step, (text) => text.replaceAll(node, nodePlaceholder)),
+  step,
+];
 
 /** Usually one entry. Copies that differ in more than the node's name get entries of their own, so that no work is hidden. */
 const entriesFor = (copies: readonly Copy[]): readonly ListedStep[] => {
@@ -96,6 +104,7 @@ const entriesFor = (copies: readonly Copy[]): readonly ListedStep[] => {
       ...best.template,
       targets: [...new Set([...covered].flatMap(({ step }) => step.targets))],
       runsOnLoopNode: [...covered].every(({ step, node }) => step.targets.join() === node),
+      loopNodes: [...covered].map(({ node }) => node),
     });
     rest = rest.filter((copy) => !covered.has(copy));
   }

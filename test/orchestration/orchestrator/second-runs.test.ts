@@ -625,12 +625,14 @@ describe('a start names the nodes that were left half-way', () => {
     expect(site.takeWarnings()).toEqual([]);
   });
 
-  test('but a resume does not, because it takes them first', async () => {
+  test('and a resume says where they continue', async () => {
     const site = await Site.begin(planOf(loop));
     const first = await site.start();
     await site.finish(first, 1, 'failed');
     await site.cluster.act(resumeRun(site.admin, first));
-    expect(site.takeWarnings()).toEqual([]);
+    expect(site.takeWarnings()).toEqual([
+      expect.stringMatching(/^web1 was left half-way, and starts over at step web.drain/),
+    ]);
   });
 });
 

@@ -69,7 +69,11 @@ class PlayedRun {
     const finish = order.kind === 'offered' ? unclaimedOrder : finishedOrder;
     this.#model.orders.set(key, finish(order, result, this.#model.nowMs));
     this.#story.push(`${key} is ${result.outcome} ${result.output?.text ?? result.cause}`);
-    this.#checks.closed(this.#keyOf(key), result === withdrawnResult ? 'withdrawn' : result.outcome);
+    this.#checks.closed(
+      this.#keyOf(key),
+      result === withdrawnResult ? 'withdrawn' : result.outcome,
+      result.cause,
+    );
   }
 
   /** Returns the time of the next deadline. */
@@ -164,6 +168,9 @@ test(
       'half-way node named',
       'shared comparison in a resumed run',
       'opposite comparison in a resumed run',
+      'failure in a loop with always',
+      'order behind its own run',
+      'half-way node announced',
       'cleanup named as missed',
       'cleanup in a run that ends failed',
       'cleanup in a run that ends timed_out',

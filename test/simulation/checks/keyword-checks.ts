@@ -62,7 +62,9 @@ export class KeywordChecks {
             resumes: new ResumeChecks(this.#judge),
           }
         : this.#runs.get(run.resumes.run);
-    if (shared !== undefined) this.#runs.set(id, { ...shared, log: new RunLog(id, run) });
+    if (shared === undefined) return;
+    shared.resumes.runStarted(id, run);
+    this.#runs.set(id, { ...shared, log: new RunLog(id, run) });
   }
 
   refused(id: string, step: string): void {
@@ -76,7 +78,13 @@ export class KeywordChecks {
     // A probe belongs to no step.
     const step = run?.log.run.plan.steps.find((one) => one.name === name);
     if (run === undefined || step === undefined) return;
-    const order: LoggedOrder = { key, node, step, part: part as LoggedOrder['part'] };
+    const order: LoggedOrder = {
+      key,
+      node,
+      step,
+      part: part as LoggedOrder['part'],
+      orderedAt: this.#tick(),
+    };
     const { iteration } = step;
     const loop = loopOf(run.log.run.plan, step);
     if (
@@ -96,6 +104,8 @@ export class KeywordChecks {
     const [run, order] = this.#orders.get(key) ?? [];
     if (run === undefined || order === undefined || order.closedAt !== undefined || run.log.hasEnded) return;
     order.startedAt = this.#tick();
+    if (run.log.orders.some((other) => hasWaitedBehind(order, other)))
+      this.#judge.count('order behind its own run');
     this.#judgeSequence(run.log, order);
     this.#judgeNeedlessCleanup(run.log, order);
     run.resumes.started(run.log, order);
@@ -110,9 +120,11 @@ export class KeywordChecks {
   }
 
   /** The store has the order's result. */
-  closed(key: string, outcome: NonNullable<LoggedOrder['outcome']>): void {
-    const [, order] = this.#orders.get(key) ?? [];
-    if (order === undefined || order.closedAt !== undefined) return;
+  closed(key: string, outcome: NonNullable<LoggedOrder['outcome']>, cause = ''): void {
+    const [run, order] = this.#orders.get(key) ?? [];
+    if (run === undefined || order === undefined || order.closedAt !== undefined) return;
+    if (outcome === 'timed_out' && /did not start within|after its start deadline/.test(cause))
+      this.#judgeMissedStart(run.log, order);
     order.closedAt = this.#tick();
     order.outcome = outcome;
   }
@@ -142,6 +154,16 @@ export class KeywordChecks {
       const isAwaited = ruleBetween(plan, step, other.step);
       if (isAwaited !== undefined) return fail(isAwaited, `${other.key} started before ${key}`);
     }
+  }
+
+  /** In a cluster, work that started after the order was given may have started after the decision to end it. */
+  #judgeMissedStart({ orders }: RunLog, { key, node, orderedAt }: LoggedOrder): void {
+    const { fail, decidesAtOnce } = this.#judge;
+    const work = orders.find(
+      (other) =>
+        other.node === node && isRunning(other) && (decidesAtOnce || (other.startedAt ?? 0) < orderedAt),
+    );
+    if (work !== undefined) fail('busy nodes', `${key} fails for having waited behind ${work.key}`);
   }
 
   #judgeNeedlessCleanup({ run, orders }: RunLog, { key, step }: LoggedOrder): void {
@@ -190,6 +212,9 @@ export class KeywordChecks {
       this.#judge.fail('hidden failures', `${log.id} is ok, although ${failed.name} failed`);
   }
 }
+
+const hasWaitedBehind = ({ node, orderedAt }: LoggedOrder, other: LoggedOrder): boolean =>
+  other.node === node && (other.finishedAt ?? 0) > orderedAt;
 
 const isOpenCleanup = ({ step, outcome }: LoggedOrder): boolean =>
   step.always === true && outcome === undefined;

@@ -81,6 +81,8 @@ export class LoopChecks {
       if (isRolledBack || isRefused || isInOtherLoop || [...orders, ...own].some(hasFailed))
         for (const stay of this.#stays) if (stay.node === node) stay.isOver = true;
     }
+    if (this.#loop.always === true && log.failedNodesOf(this.#loop).length > 0)
+      this.#judge.count('failure in a loop with always');
     this.#entered = [];
   }
 

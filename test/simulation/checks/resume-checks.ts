@@ -1,5 +1,11 @@
 /** What the rules of resuming promise, judged by the orders and processes of a run and of all the runs that resume it. */
-import { isOk, type PlanResult, type Step } from '../../../src/orchestration/plans/index.ts';
+import {
+  halfWayWarnings,
+  isOk,
+  type PlanResult,
+  type PlanRun,
+  type Step,
+} from '../../../src/orchestration/plans/index.ts';
 import type { Judge } from './loop-checks.ts';
 import type { LoggedOrder, RunLog } from './run-log.ts';
 import { isRollback, iterationOf, loopOf } from './step-rules.ts';
@@ -24,6 +30,14 @@ export class ResumeChecks {
 
   constructor(judge: Judge) {
     this.#judge = judge;
+  }
+
+  /** Before its first order, a resume names each node that is half-way. */
+  runStarted(id: string, run: PlanRun): void {
+    const named = halfWayWarnings(run).flatMap((text) => text.replace(/ (was|were) left .*/, '').split(', '));
+    for (const [node, loop] of run.noop ? [] : this.#halfWay)
+      if (named.includes(node)) this.#judge.count('half-way node announced');
+      else this.#judge.fail('half-way nodes', `${id} does not say that ${node} is half-way in ${loop.name}`);
   }
 
   /** The node gets its first order of the loop in this run. */

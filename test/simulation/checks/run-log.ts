@@ -7,6 +7,7 @@ export interface LoggedOrder {
   readonly node: string;
   readonly step: Step;
   readonly part: 'work' | 'reboot' | 'check';
+  readonly orderedAt: number;
   /** When its process started, and when it exited. */
   startedAt?: number;
   finishedAt?: number;

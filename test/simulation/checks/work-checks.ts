@@ -231,7 +231,7 @@ export class WorkChecks implements WorkObserver {
     if (said === undefined) this.#rolling.claimed(key);
     else if (isOk(said)) this.#rolling.succeeded(key);
     const { kind, result } = orderStateOf(future);
-    if (said !== undefined) this.#keywords.closed(key, kind === 'withdrawn' ? kind : said);
+    if (said !== undefined) this.#keywords.closed(key, kind === 'withdrawn' ? kind : said, result?.cause);
     if (work === undefined || said === undefined) return;
     const { fail } = this.#world;
     if (isOk(said) && !this.#wasOk(work))

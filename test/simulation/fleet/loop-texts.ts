@@ -108,7 +108,14 @@ const drawLoops = (drawing: Drawing): readonly Text[] => {
     ],
   ])();
   return random.chance(0.2)
-    ? [...loops, { ...drawLoop(drawing, 'back', 'loop.failed'), plan: 'revert' }]
+    ? [
+        ...loops,
+        {
+          ...drawLoop(drawing, 'back', 'loop.failed'),
+          plan: 'revert',
+          ...(random.chance(0.5) && { always: true }),
+        },
+      ]
     : loops;
 };
 

@@ -158,7 +158,7 @@ export const cancelOffers = ({ rights, command }: Viewer, { facts, title }: RunS
 /** For a finished run. */
 export const resumeOffers = (
   { rights, command }: Viewer,
-  { facts, title, startedBy, remainingWork }: RunState,
+  { facts, title, startedBy, resumption }: RunState,
   plans: PlansSnapshot,
   { nodeRecords }: NodeFacts,
 ): readonly Action[] => {
@@ -167,12 +167,13 @@ export const resumeOffers = (
   const nodes = new Set(steps.flatMap(({ targets }) => targets));
   const mayResume =
     mayControlPublishedRun(rights, facts) || (canRepeat(steps, nodeRecords) && mayRun(rights, plan, nodes));
-  const remaining = mayResume ? remainingWork() : undefined;
+  const remaining = mayResume ? resumption() : undefined;
   if (remaining === undefined) return [];
   const warning = newerRunsWarning(
     facts,
     plans.runs.map((other) => other.facts),
   );
+  const warnings = [...(warning === undefined ? [] : [warning]), ...remaining.warnings];
   const effect = `A new run of ${title} will do the work that did not succeed in this one`;
   return [
     {
@@ -182,8 +183,8 @@ export const resumeOffers = (
         run.publication === undefined
           ? `${effect}, using your permissions. ${startedBy} defined its steps. Remaining work:`
           : `${effect}. Remaining work:`,
-      work: truncateWork(remaining.map(remainingStepLine)),
-      ...(warning !== undefined && { warnings: [warning] }),
+      work: truncateWork(remaining.steps.map(remainingStepLine)),
+      ...(warnings.length > 0 && { warnings }),
       command: command('plan', 'resume', id),
       isFinal: false,
     },

@@ -10,6 +10,7 @@ import {
   awaitedRunIn,
   awaitsRecord,
   cancellationRecord,
+  halfWayWarnings,
   resumableRun,
   resumedRun,
   stepsByName,
@@ -27,6 +28,12 @@ import { awaitingApproval, type StatusTone } from '../../models/index.ts';
 import type { PlanFacts, PlanRunFact } from '../facts/facts.ts';
 import type { ArchivedRun } from '../facts/followed-archive.ts';
 import { answersByStep, type ApprovalAnswer } from './approval-answers.ts';
+
+interface Resumption {
+  readonly steps: readonly RemainingStep[];
+  /** What it assumes of the nodes that were left half-way. */
+  readonly warnings: readonly string[];
+}
 
 export interface RunState {
   /** The run's parsed records: its plan, orders, approvals and result. */
@@ -50,7 +57,7 @@ export interface RunState {
   /** The last step that the node executed. Undefined until the run has finished. */
   readonly lastStepOf: (node: string) => Step | undefined;
   /** What resuming the run would do. Undefined if it cannot be resumed. Computed on demand. */
-  readonly remainingWork: () => readonly RemainingStep[] | undefined;
+  readonly resumption: () => Resumption | undefined;
 }
 
 export interface PlansSnapshot {
@@ -146,14 +153,14 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
   const waitingStepNames = view?.steps.filter(({ asks }) => asks !== undefined).map(({ name }) => name) ?? [];
   const activity = awaitedRunIn(facts.place) === undefined ? 'running' : 'waiting';
   const status = facts.result?.outcome ?? (waitingStepNames.length > 0 ? awaitingApproval : activity);
-  const workLeft = (): readonly RemainingStep[] | undefined => {
+  const resumptionOf = (): Resumption | undefined => {
     const derived = awaitsRecord(resultFuture) ? cancellationRecord(facts, nowMs) : undefined;
     const finished = resumableRun(facts.id, runFuture, resultFuture, derived);
-    return 'problem' in finished
-      ? undefined
-      : remainingWork(resumedRun(finished.value, facts.id, finished.result));
+    if ('problem' in finished) return undefined;
+    const next = resumedRun(finished.value, facts.id, finished.result);
+    return { steps: remainingWork(next), warnings: halfWayWarnings(next) };
   };
-  let remaining: { readonly steps: readonly RemainingStep[] | undefined } | undefined;
+  let resumption: { readonly value: Resumption | undefined } | undefined;
   return {
     facts,
     startedBy: principalDisplayName(runFuture.producer),
@@ -166,7 +173,7 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
     answers: answersByStep(records.approvals, facts),
     view: () => (view ??= planView(facts, nowMs)),
     lastStepOf: (node) => lastStepOf({ facts, run: runFuture, result: resultFuture, orders }, node),
-    remainingWork: () => (remaining ??= { steps: workLeft() }).steps,
+    resumption: () => (resumption ??= { value: resumptionOf() }).value,
   };
 };
 

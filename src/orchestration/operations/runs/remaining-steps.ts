@@ -1,12 +1,14 @@
 /** What a run has yet to do, for those who confirm or approve it. */
 import {
   comparisonText,
+  isLoop,
   listedSteps,
   nodeNamesText,
   planView,
   settledTargets,
   stepsNamedBy,
   stepText,
+  withLoopNode,
 } from '../../plans/index.ts';
 import type { ListedStep, PlanRun, Step } from '../../plans/index.ts';
 
@@ -50,6 +52,16 @@ export interface RemainingStep extends ListedStep {
 const needsNoWork = (status: string | undefined): boolean =>
   status === 'changed' || status === 'unchanged' || status === 'skipped';
 
+/** The targets of a loop's step on a controller do not show for which nodes it is left. So it names them, and has the first one's work. */
+const withControllerWork = (
+  step: ListedStep,
+): { readonly step: ListedStep; readonly forNodes: readonly string[] } => {
+  const [first, ...others] = step.loopNodes ?? [];
+  if (first === undefined || step.runsOnLoopNode === true) return { step, forNodes: [] };
+  const likewise = others.length === 0 ? '' : `, and likewise for ${nodeNamesText(new Set(others))}`;
+  return { step: withLoopNode(step, first), forNodes: [`for ${nodeNamesText(new Set([first]))}${likewise}`] };
+};
+
 /** What a resumed run will do. It omits what the engine settles without an order, such as the rollback of a step that has succeeded. */
 export const remainingWork = (run: PlanRun): readonly RemainingStep[] => {
   const atStart = { run: { ...run }, plan: run.plan.name, id: 'next', startedAtMs: 0 };
@@ -57,15 +69,22 @@ export const remainingWork = (run: PlanRun): readonly RemainingStep[] => {
   const views = new Map(steps.map((view) => [view.name, view]));
   const uncompleted = withoutCompleted(run);
   const doneByStep = new Map(Object.entries(run.resumes?.done ?? {}));
+  const loops = new Map(run.plan.steps.filter(isLoop).map((loop) => [loop.name, loop]));
   return listedSteps(run.plan.steps, (step) => {
     const { status, targets = [] } = views.get(step.name) ?? {};
     const settled = new Set(targets.filter((target) => needsNoWork(target.status)).map(({ node }) => node));
     const rest = needsNoWork(status) ? undefined : uncompleted(step);
     return rest && withoutTargets(rest, (node) => settled.has(node));
-  }).map((step) => {
+  }).map((listed) => {
+    const { step, forNodes } = withControllerWork(listed);
     const done = new Set(doneByStep.get(step.name));
     const doneBefore = new Set(step.targets.filter((node) => done.has(node)));
-    const conditions = [...conditionsOf(step)];
+    const loop = loops.get(step.iteration?.loop ?? '');
+    const conditions = [
+      ...forNodes,
+      ...(loop === undefined ? [] : conditionsOf(loop)),
+      ...conditionsOf(step),
+    ];
     if (doneBefore.size > 0)
       conditions.push(`again on ${nodeNamesText(doneBefore)} only if a step above now has work there`);
     if (step.always === true) conditions.push('also after a failure');

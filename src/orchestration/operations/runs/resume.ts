@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { noBytes } from '../../../lib/values/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import {
+  halfWayWarnings,
   isLoop,
   isSigned,
   needsCaller,
@@ -116,6 +117,7 @@ export const resumeRun = async (
     startedAtMs: runFuture?.changedAtMs ?? 0,
   });
   if (warning !== undefined) warn(context, warning);
+  for (const text of halfWayWarnings(newRun)) warn(context, text);
   // Only the servers can start a run of a published plan, so they are asked to resume it.
   if (earlierRun.publication !== undefined) {
     await warnOfOtherRuns(context, newRun);

@@ -13,6 +13,8 @@ import type { PlanResult, Step } from '../plan.ts';
 import { cleanupTimeMs, unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
+import { queuedOrderDeadlines, resultGraceMs, withTimeInQueue } from './node-queues.ts';
+import type { QueuedOrderDeadline } from './node-queues.ts';
 import { OrderBuilder, purposeOf, type NewOrder } from './order-builder.ts';
 import { preparedRun } from './prepared-run.ts';
 import { placeRenewedEachMs } from './queue-place.ts';
@@ -61,9 +63,6 @@ interface DecisionTimes {
 interface Deadline extends Omit<EndedOrder, 'key'> {
   readonly atMs: number;
 }
-
-/** A node enforces an order's timeout itself. The orchestrator waits this much longer for the node's report. */
-const resultGraceMs = 60_000;
 
 /** How long a node that has not started keeps its concurrency slot while other targets are queued. */
 const slotReservedMs = 60_000;
@@ -274,7 +273,7 @@ const ordersToIssue = (
       else orders.push(builder.followUpOrder(nextOrder));
     }
   }
-  return { orders, wakeAtMs };
+  return { orders: withTimeInQueue(facts, orders, nowMs), wakeAtMs };
 };
 
 /** The open orders to time out or withdraw now, and when to check again. */
@@ -296,6 +295,7 @@ const ordersToEnd = (
   };
 
   const windowEndMs = facts.run.untilMs;
+  const queuedDeadlineOf = queuedOrderDeadlines(facts, steps, nowMs);
   const end: EndedOrder[] = [];
   for (const [key, stored] of facts.orders) {
     const { order, orderedAtMs } = stored;
@@ -304,7 +304,13 @@ const ordersToEnd = (
     const withdrawAtMs = orderedAtMs + withdrawAfterMsOf(key);
     const { atMs, ...ended } =
       stored.kind === 'offered'
-        ? deadlineToStart(order, { orderedAtMs, withdrawAtMs, windowEndMs, leaderSinceMs })
+        ? deadlineToStart(order, {
+            orderedAtMs,
+            withdrawAtMs,
+            windowEndMs,
+            leaderSinceMs,
+            queued: queuedDeadlineOf(key, stored),
+          })
         : deadlineToFinish(order, stored.begunAtMs, leaderSinceMs);
     if (atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, atMs);
     else end.push({ key, ...ended });
@@ -330,16 +336,29 @@ interface UnclaimedOrderTimes {
   readonly withdrawAtMs: number;
   readonly windowEndMs: number | undefined;
   readonly leaderSinceMs: number;
+  /** Set if the order's own deadline allows for a wait behind other orders of the run. */
+  readonly queued: QueuedOrderDeadline | undefined;
 }
 
 /** The deadline of an unclaimed order. It times out only if its node is at fault, and is withdrawn otherwise. */
 const deadlineToStart = (
   { beginByMs }: Order,
-  { orderedAtMs, withdrawAtMs, windowEndMs, leaderSinceMs }: UnclaimedOrderTimes,
+  { orderedAtMs, withdrawAtMs, windowEndMs, leaderSinceMs, queued }: UnclaimedOrderTimes,
 ): Deadline => {
   const tooLateAtMs = beginByMs + 1;
-  if (withdrawAtMs < tooLateAtMs) return { atMs: withdrawAtMs, result: withdrawnResult, unlessBegun: true };
   const hasLeaderChanged = leaderSinceMs > orderedAtMs;
+  const idleTooLongAtMs = Math.max(
+    queued?.atMs ?? Infinity,
+    hasLeaderChanged ? leaderSinceMs + reconnectMs : 0,
+  );
+  if (withdrawAtMs < Math.min(tooLateAtMs, idleTooLongAtMs))
+    return { atMs: withdrawAtMs, result: withdrawnResult, unlessBegun: true };
+  if (queued !== undefined && idleTooLongAtMs < tooLateAtMs)
+    return {
+      atMs: idleTooLongAtMs,
+      result: timedOut(words.didNotStartInTime(queued.beginWithinMs)),
+      unlessBegun: true,
+    };
   const hadNoTimeToReconnect = hasLeaderChanged && leaderSinceMs > tooLateAtMs - reconnectMs;
   // An order that is issued near the end of the window gets only the time until then.
   const wasCutShortByWindow = tooLateAtMs === windowEndMs;

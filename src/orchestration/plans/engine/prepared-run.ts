@@ -7,6 +7,7 @@ import { isNodeWork, type Plan, type PlanRun, type Step } from '../plan.ts';
 import { halfWayNodesFor, type HalfWay } from './half-way.ts';
 import { impliedNeedsOf } from './needs.ts';
 import { recomparedBefore } from './recompare.ts';
+import { adviceOnRepeatedSteps } from './resume-assumptions.ts';
 import { needsOf, type Need } from './rules.ts';
 import { withheldSteps, type WithheldBy } from './unknown-results.ts';
 
@@ -45,6 +46,8 @@ export interface PreparedStep {
   readonly withheldBy: WithheldBy | undefined;
   /** By node: the earlier steps that compare it again. If it then has work in one of them, it is no longer `done` in this step. */
   readonly recomparedIn: ReadonlyMap<string, readonly string[]> | undefined;
+  /** How to continue if the step fails, perhaps because of a node that was left half-way. */
+  readonly advice: string | undefined;
   /** Only for a loop, in the order in which its nodes start. */
   readonly iterations?: readonly PreparedIteration[];
 }
@@ -191,6 +194,7 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
   const done = new Map(Object.entries(run.resumes?.done ?? {}));
   const due = new Map(Object.entries(run.resumes?.due ?? {}));
   const changed = new Set(run.resumes?.changed);
+  const advice = adviceOnRepeatedSteps(run);
   const recompared = recomparedBefore(run);
   const withheld = withheldSteps(run);
   const prepare = (steps: readonly Step[]): readonly PreparedStep[] => {
@@ -207,6 +211,7 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
       isDryRun: run.noop || step.noop,
       withheldBy: withheld.get(step.name),
       recomparedIn: recompared.get(step.name),
+      advice: advice.get(step.name),
     }));
   };
 

@@ -390,7 +390,7 @@ const targetsBeforeAdmission = (
   gates: Gates,
   earlier: EarlierTargets,
 ): TargetsBeforeAdmission => {
-  const { step, done: doneBeforeResume, firstOrders: firstOrderKeys } = prepared;
+  const { step, done: doneBeforeResume, firstOrders: firstOrderKeys, advice } = prepared;
   const newTargets: NewTarget[] = [];
   const withdrawn: number[] = [];
   let running = 0;
@@ -406,7 +406,8 @@ const targetsBeforeAdmission = (
       if (state.status === 'waiting') withdrawn.push(index);
       else if (state.outcome === undefined) running += 1;
       else if (!isOk(state.outcome)) failed += 1;
-      return state;
+      if (state.outcome !== 'failed' || advice === undefined) return state;
+      return { ...state, reason: words.withAdvice(state.reason ?? '', advice) };
     }
 
     const gate = gates.inQueue(advancesPerTarget(step) ? gates.of(node) : gates.of(), node);

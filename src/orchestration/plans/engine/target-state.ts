@@ -18,9 +18,11 @@ import type { WithheldBy } from './unknown-results.ts';
 import {
   attemptFailed,
   checkFailed,
+  machineMayRestart,
   machineRestarts,
   notStartedYet,
   othersGoFirst,
+  queuedOnNode,
   causeSentence,
 } from './words.ts';
 
@@ -144,7 +146,7 @@ export const targetStateFromOrders = (
   if (!isNodeWork(work)) return { status: 'working', attempt: 1, runs: [] };
   const target: Target = { facts, step, node };
   const workPhase: Phase = { kind: 'work', name, work, tries, trySleepMs };
-  let state = stateOfAttempt(workPhase, latestAttempt(target, workPhase, firstOrder));
+  let state = stateOfAttempt(step, workPhase, latestAttempt(target, workPhase, firstOrder));
   if (reboot !== undefined && hasSucceeded(state)) {
     const phase: Phase = { kind: 'reboot', name: `${name}.reboot`, work: reboot, tries: 1, trySleepMs: 0 };
     state = stateInLaterPhase(target, phase, state);
@@ -173,7 +175,7 @@ const stateInLaterPhase = (target: Target, phase: Phase, before: TargetState): T
     const next = { key, work: phase.work, atMs: 0 };
     return { status, attempt, runs: before.runs, sinceMs: before.sinceMs, last, next };
   }
-  const state = stateOfAttempt(phase, latestAttempt(target, phase, firstOrder, before.runs));
+  const state = stateOfAttempt(step, phase, latestAttempt(target, phase, firstOrder, before.runs));
   if (hasSucceeded(state)) {
     const { status, outcome, reason, runs, sinceMs } = state;
     // A reboot counts as a change by the step. After a check, even one that changed something, the earlier outcome remains.
@@ -183,8 +185,10 @@ const stateInLaterPhase = (target: Target, phase: Phase, before: TargetState): T
   }
   const isDryRun = facts.run.noop || step.noop;
   const isRebooting = phase.kind === 'reboot' && state.status === 'working' && !isDryRun;
-  if (isRebooting) return { ...state, attempt, last, reason: machineRestarts };
-  return { ...state, attempt, last };
+  if (!isRebooting) return { ...state, attempt, last };
+  // Only the node knows whether a reboot is required.
+  const reason = step.reboot?.ifRequired === true ? machineMayRestart : machineRestarts;
+  return { ...state, attempt, last, reason };
 };
 
 /** Walks through the phase's orders to the latest one. */
@@ -250,15 +254,29 @@ const needsOnlyExtension = ({ order, endedAtMs = 0 }: OrderFacts): boolean => {
   return afterDeadlineMs > 0 && afterDeadlineMs <= reconnectMs;
 };
 
+/** A deadline comes from the orchestrator's estimate of cluster time, which can be slightly ahead of the time of the order's write. */
+const clockSlackMs = 5000;
+
+/** Whether the order's deadline allows for a wait behind other orders of its run (`node-queues.ts`). */
+export const wasQueued = ({ order, orderedAtMs }: OrderFacts, { beginWithinMs }: Step): boolean =>
+  order !== undefined && order.beginByMs > orderedAtMs + beginWithinMs + clockSlackMs;
+
 /** The state that the target would have if this were its only phase. */
-const stateOfAttempt = (phase: Phase, { attempt, latestOrder, runs, next }: LatestAttempt): TargetState => {
+const stateOfAttempt = (
+  step: Step,
+  phase: Phase,
+  { attempt, latestOrder, runs, next }: LatestAttempt,
+): TargetState => {
   const { activeStatus, failureReason } = phaseDisplay[phase.kind];
   const { result } = latestOrder;
   if (result === undefined) {
     const { kind, order, orderedAtMs, begunAtMs } = latestOrder;
     if (kind !== 'offered') return { status: activeStatus, attempt, runs, sinceMs: begunAtMs };
     const startWithinMs = order === undefined ? 0 : order.beginByMs - orderedAtMs;
-    return { status: 'ordered', reason: notStartedYet(startWithinMs), attempt, runs, sinceMs: orderedAtMs };
+    const reason = wasQueued(latestOrder, step)
+      ? queuedOnNode(step.beginWithinMs)
+      : notStartedYet(startWithinMs);
+    return { status: 'ordered', reason, attempt, runs, sinceMs: orderedAtMs };
   }
   const sinceMs = latestOrder.endedAtMs;
   // All orders so far were withdrawn, so the target is queued again.

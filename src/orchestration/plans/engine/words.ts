@@ -40,9 +40,12 @@ export const attemptFailed = (cause: string): string => `retrying after: ${cause
 export const checkFailed = (cause: string): string => `the check failed: ${cause}`;
 
 export const machineRestarts = 'the machine is rebooting';
+export const machineMayRestart = 'the machine reboots if that is required';
 
 export const notStartedYet = (withinMs: number): string =>
   `the node has not started yet (time limit: ${duration(withinMs)})`;
+export const queuedOnNode = (withinMs: number): string =>
+  `the node has not started yet (time limit: ${duration(withinMs)} after its other work for this run)`;
 export const othersGoFirst = 'the node did not start in time, so other nodes go first';
 export const didNotStartInTime = (withinMs: number): string =>
   `the node did not start within ${duration(withinMs)}`;
@@ -137,6 +140,7 @@ export const noLongerSelected = (node: string, loop: string, why: string): strin
   `an earlier run left ${node} half-way in step ${loop}, but it is no longer selected (${shortened(why, 160)}): ${repairByHand}`;
 export const selectedTooLate = (node: string, loop: string, laterLoop: string): string =>
   `an earlier run left ${node} half-way in step ${loop}, and step ${laterLoop} could take it only after other nodes have been taken out too: ${repairByHand}`;
+export const withAdvice = (reason: string, advice: string): string => `${shortened(reason, 200)}; ${advice}`;
 export const besideStrandedNode = 'not started, because another node was left half-way';
 export const waitsForSlot = (concurrency: number): string =>
   concurrency === 1 ? 'queued: one at a time' : `queued: ${concurrency} at a time`;

@@ -47,23 +47,24 @@ const isFirst = (item: Item, items: readonly Item[]): boolean => {
 };
 
 const contentWithPace = ({ content, part }: Item, pace: Pace): Item['content'] => {
-  const groupWithPace = (group: SubPlan): SubPlan => ({
+  const groupWithPace = (group: SubPlan, isCleanup: boolean): SubPlan => ({
     ...group,
-    items: withPace(group.items, { ...pace, isLockstep: group.lockstep ?? pace.isLockstep }),
+    items: withPace(group.items, { ...pace, isCleanup, isLockstep: group.lockstep ?? pace.isLockstep }),
   });
-  if (content?.kind === 'plan') return { ...content, group: groupWithPace(content.group) };
+  if (content?.kind === 'plan') return { ...content, group: groupWithPace(content.group, pace.isCleanup) };
   if (content?.kind === 'loop') {
-    const { draft, groups } = content.loop;
-    const { maxFailures: _, ...unlimited } = draft;
-    const triesAll = pace.isCleanup && part.field('max_failures') === undefined;
-    return { ...content, loop: { draft: triesAll ? unlimited : draft, groups: groups.map(groupWithPace) } };
+    // A loop takes nodes out of service, so it keeps its limits even as a cleanup.
+    const groups = content.loop.groups.map((group) => groupWithPace(group, false));
+    return { ...content, loop: { ...content.loop, groups } };
   }
   if (content?.kind !== 'step' || content.draft.targets.length === 0) return content;
   const { draft } = content;
   const waitsForAll = pace.startsInLockstep && part.field('wait_for_all') === undefined;
-  // A cleanup is tried on all its nodes, because the broken node that has failed the run is often the first.
+  // A plain cleanup is tried on all its nodes, because the broken node that has failed the run is often the first. A failed check means
+  // that the step itself may break them.
+  const triesAll = pace.isCleanup && draft.check === undefined;
   const stopsAtFirstFailure =
-    pace.isLockstep && !pace.isCleanup && concurrencyOf(draft) < Infinity && draft.maxFailures === undefined;
+    pace.isLockstep && !triesAll && concurrencyOf(draft) < Infinity && draft.maxFailures === undefined;
   // Only if all nodes are ready at once is there an order to keep.
   const keepsOrder =
     pace.isLockstep &&

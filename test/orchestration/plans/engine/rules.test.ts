@@ -126,6 +126,19 @@ describe('many targets', () => {
     expect(targetOf(model, 'web', 'web1')).toMatchObject({ status: 'changed' });
   });
 
+  test('a machine that reboots only if required is not said to be rebooting', () => {
+    const model = start(
+      stepOf('web', { reboot: { kind: 'reboot', backWithinMs: minuteMs, ifRequired: true } }),
+    );
+    model.go();
+    model.end('web1/web.1');
+    model.go();
+    model.begin('web1/web.reboot.1');
+    expect(targetOf(model, 'web', 'web1')).toMatchObject({
+      reason: 'the machine reboots if that is required',
+    });
+  });
+
   test('a machine restarts between the work and the check, and keeps the place', () => {
     const reboot = { kind: 'reboot', backWithinMs: minuteMs } as const;
     const check = { work: work('healthy'), tries: 1, trySleepMs: 0 };

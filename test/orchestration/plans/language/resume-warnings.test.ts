@@ -245,17 +245,17 @@ const hazards: readonly Hazard[] = [
   ...shapes.flatMap(([where, shape]) =>
     hazardsIn(shape).map((hazard) => ({ ...hazard, what: `in ${where}, ${hazard.what}` })),
   ),
-  cleanedUp('above it', { main: [loop(), step('reset', 'lb1', always)] }),
+  cleanedUp('above it', { main: [loop(), step('enable_all: reset', 'lb1', always)] }),
   cleanedUp('in a sub-plan', {
-    main: ['name: part, plan: sub', step('reset', 'lb1', always)],
+    main: ['name: part, plan: sub', step('enable_all: reset', 'lb1', always)],
     sub: [loop()],
   }),
   cleanedUp('from a sub-plan', {
     main: [loop(), `name: tidy, plan: sub, ${always}`],
-    sub: [step('reset', 'lb1')],
+    sub: [step('enable_all: reset', 'lb1')],
   }),
   cleanedUp('after a repeated health check', {
-    main: [step('healthy', 'web*', repeat), loop(), step('reset', 'lb1', always)],
+    main: [step('healthy', 'web*', repeat), loop(), step('enable_all: reset', 'lb1', always)],
   }),
   cleanedUp('beside the cleanup of another step', {
     main: [
@@ -467,16 +467,23 @@ test.each<[string, Plans]>([
   ],
   [
     'a cleanup on other nodes than the loop',
-    { main: [loop(), step('report', 'mon1', always)], one: rolled() },
+    { main: [loop(), step('enable_all', 'mon1', always)], one: rolled() },
+  ],
+  [
+    'a cleanup on the nodes of a loop that reverses none of its steps',
+    {
+      main: [loop(), step('tidy: apt-get clean', 'web*', always)],
+      one: [onNode('stop'), onNode('install: apt-get install shop'), onNode('start')],
+    },
   ],
   ['a cleanup after a loop of one step', { main: [loop(), step('tidy', 'web*', always)], one: update }],
   [
     'a cleanup that needs the loop',
-    { main: [loop(), step('reset', 'lb1', always, 'require: roll')], one: rolled() },
+    { main: [loop(), step('enable_all', 'lb1', always, 'require: roll')], one: rolled() },
   ],
   [
     'a loop with its own cleanup',
-    { main: [loop(), step('reset', 'lb1', always)], one: rolled([], [always]) },
+    { main: [loop(), step('enable_all', 'lb1', always)], one: rolled([], [always]) },
   ],
   [
     'a cleanup of a step above the loop',

@@ -54,7 +54,6 @@ describe.each(['lockstep: true', 'lockstep: false'])('with %s, a cleanup', (pace
   test.each([
     ['a step', step('start', 'a, b, c', 'concurrency: 1', 'always: true'), 'start %'],
     ['a sub-plan', 'name: end, plan: one, parameters: { node: "a, b, c" }, always: true', 'end.start %'],
-    ['a loop', loop('always: true'), 'web.start@% %'],
   ])('that is %s with a limit is tried on all its nodes, and still fails the run', (_, cleanup, order) => {
     const orders = ['a', 'b', 'c'].map((node) => order.replaceAll('%', node));
     const run = started(planText(pace, cleanup), subPlan(step('start', '$node', 'concurrency: 1')));
@@ -62,13 +61,16 @@ describe.each(['lockstep: true', 'lockstep: false'])('with %s, a cleanup', (pace
     expect(run.result?.outcome).toBe('failed');
   });
 
-  test.each([
-    [step('start', 'a, b, c', 'concurrency: 1'), 'start a'],
-    [loop(), 'web.drain@a lb'],
-  ])('keeps its own max_failures: %s', (cleanup, first) => {
-    expect(started(planText(pace, `${cleanup}, always: true, max_failures: 0`)).finish(first)).toEqual([
-      first,
-    ]);
+  test('keeps its own max_failures', () => {
+    const cleanup = step('start', 'a, b, c', 'concurrency: 1', 'always: true', 'max_failures: 0');
+    expect(started(planText(pace, cleanup)).finish('start a')).toEqual(['start a']);
+  });
+
+  test('that is a loop stops at the first failure, which may leave a node drained', () => {
+    const orders = ['web.drain@a lb', 'web.update@a a'];
+    expect(started(planText(pace, loop('always: true'))).finish('web.update@a a')).toEqual(orders);
+    const tolerant = started(planText(pace, loop('always: true', 'max_failures: 100%')));
+    expect(tolerant.finish('web.update@a a')).toHaveLength(6);
   });
 
   describe('inside a sub-plan that is about to start', () => {
@@ -199,6 +201,14 @@ test('an approval cannot be a cleanup', () => {
   );
 });
 
+test.each([
+  ['has a check', step('start', 'a, b', 'concurrency: 1', 'check: { command: healthy }'), 'start a'],
+  ['is a step inside a loop', loop(), 'web.drain@a a'],
+])('in lockstep, a cleanup with a limit stops at the first failure if it %s', (_, cleanup, first) => {
+  const one = subPlan(step('drain', 'a, b', 'concurrency: 1'));
+  expect(started(planText('lockstep: true', `${cleanup}, always: true`), one).finish(first)).toEqual([first]);
+});
+
 describe('the warning that a resumed run would work without what a cleanup has undone', () => {
   const forgetful = step('mute', 'lb');
 
@@ -206,6 +216,16 @@ describe('the warning that a resumed run would work without what a cleanup has u
     expect(warningsOf(planText('', forgetful, loop(), unmute))).toEqual([
       expect.stringMatching(/^main.yaml:5: .*set repeat_on_resume: true on that step/),
     ]);
+  });
+
+  test.each([
+    ['mute_alerts', 'unmute_alerts'],
+    ['stop_mail', 'start_mail'],
+    ['maintenance', 'status_page'],
+    ['notify_off', 'notify_on'],
+  ])('is given for %s and %s, which is no mere report', (first, last) => {
+    const main = planText('', step(first, 'lb'), step('update', 'a'), step(last, 'lb', 'always: true'));
+    expect(warningsOf(main)).toEqual([expect.stringContaining('set repeat_on_resume: true on that step')]);
   });
 
   test.each([

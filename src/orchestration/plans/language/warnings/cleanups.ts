@@ -2,7 +2,7 @@
 import { draftIn } from '../outline.ts';
 import { courseOf, isCleanup, isLoopEntry, isWork, repeatOf, shareNodes } from './entries.ts';
 import type { Entry } from './entries.ts';
-import { isReport, reverses } from './purposes.ts';
+import { beginsAsReport, reverses } from './purposes.ts';
 
 const stepsInside = (entry: Entry): readonly Entry[] => (isLoopEntry(entry) ? [] : entry.inside);
 
@@ -59,22 +59,16 @@ const warningOf = (cleanup: Entry, above: readonly Entry[]): string | undefined 
   const preparation = above.slice(0, -1).find((entry) => hasOwnWork(entry) && !entry.isUsed);
   if (preparation !== undefined && !above.some(mentionsResume))
     return `a resumed run would not repeat the step that this cleanup undoes: set repeat_on_resume: true on that step, or repeat_on_resume: false on step ${preparation.name} if there is none`;
-
-  const [first] = inLoops;
-  if (first === undefined || undoesOutside) return undefined;
-  const isExplained = courseOf(above).some(
-    (entry) =>
-      repeatOf(entry) === false || (repeatOf(entry) === true && !entry.isUsed && shareNodes(entry, cleanup)),
-  );
-  return isExplained ? undefined : warningInLoop(first);
+  return undefined;
 };
 
 /** A loop needs no warning for its own cleanups, because a node that was cleaned up starts over. */
 export const warnOfCleanups = (entries: readonly Entry[]): void => {
   for (const [index, entry] of entries.entries()) {
     warnOfCleanups(stepsInside(entry));
-    if (!isCleanup(entry) || isReport(entry)) continue;
+    if (!isCleanup(entry)) continue;
     const above = entries.slice(0, index).filter((other) => !isCleanup(other));
+    if (beginsAsReport(entry) && !above.some((step) => reverses(step)(entry))) continue;
     const warning = warningOf(entry, above);
     if (warning !== undefined) entry.item.part.field('always')?.reportWarning(warning);
   }

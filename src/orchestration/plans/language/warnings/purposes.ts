@@ -72,10 +72,12 @@ export const isActivation = (entry: Entry): boolean =>
   actionOf(entry) === 'reboot' ||
   isNamed(/^((re)?start|reload|reboot|enable|undrain|uncordon)$/)(entry);
 
-/** It only tells people what has happened. */
-export const isReport = isNamed(
-  /^(notify|alert|page|report|log|collect|diagnos.*|tell|mail|status|summary)s?$/,
-);
+/** Its name says that it only tells people what has happened. A noun, as in `unmute_alerts`, says nothing of the kind. */
+export const beginsAsReport = ({ name }: Entry): boolean =>
+  /^(notify|report|collect|tell)$/.test(wordsIn(name)[0] ?? '');
+
+/** A step for a failure that is about telling people. */
+const isReport = isNamed(/^(notify|alert|page|report|log|collect|diagnos.*|tell|mail|status|summary)s?$/);
 
 const putsBack = isNamed(/^(start|(re)?enable|un(drain|cordon|mute))s?$/);
 
