@@ -231,6 +231,8 @@ export interface NodePlan {
   readonly sessionGraceMs: number;
   readonly queueEntriesMax: number;
   readonly meanRebootMs: number;
+  /** From the start of the relay to the end of the boot, except for the first boot. It `hangs` until the faults end. Absent: no time. */
+  readonly meanBootMs?: number | 'hangs';
 }
 
 export interface NodeFault {

@@ -329,9 +329,13 @@ export class Holder {
    */
   async #inherits(view: NodeTurn): Promise<boolean> {
     if (holderOf(view)?.id === this.record.id) return false;
-    const isHeir = this.#currentIntent().kind === 'start' && this.#dependencies.isInheritable(view);
+    const { boot, isInheritable, synced } = this.#dependencies;
+    const mayInherit = (): boolean => this.#currentIntent().kind === 'start' && isInheritable(view);
+    // If the boot has just finished, the other nodes go first.
+    if (mayInherit()) await boot.check();
+    const isHeir = mayInherit();
     if (isHeir || this.record.isHeir === true) this.#updateRecord({ isHeir });
-    if (isHeir) await this.#dependencies.synced();
+    if (isHeir) await synced();
     return isHeir;
   }
 

@@ -20,6 +20,7 @@ import {
 } from '../../../src/orchestration/plans/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { wallStartMs } from '../clock.ts';
+import { hangingJob } from '../fleet/node-boot.ts';
 import { parallelMax, type FleetNode } from '../fleet/node.ts';
 import type { Work, WorkObserver } from '../fleet/work.ts';
 import { mentions } from '../product-messages.ts';
@@ -239,11 +240,24 @@ export class WorkChecks implements WorkObserver {
         'true results',
         `${orderResultKey(key)} says ${said}, but the work is ${work.outcome ?? 'running'}`,
       );
+    if (work.isReboot) this.#judgeBoot(key, said, result?.cause ?? '');
     const wasTroubled = (this.#nodes.get(work.node)?.troubledUntilMs ?? 0) >= work.startedAtMs;
     // The plan's timeout stops an order whose result is still on its way.
     const isOwnTimeout = said === 'timed_out' && !mentions(result?.cause ?? '', 'planTimedOut');
     if (isOwnTimeout && this.#wasOk(work) && !work.isReboot && !wasTroubled)
       fail('true results', `${key} was done in time, and would be done again: timed out`);
+  }
+
+  /** A machine is back when its boot has finished, or when its check says so. */
+  #judgeBoot(key: string, said: NonNullable<Work['outcome']>, cause: string): void {
+    const { operations, fail } = this.#world;
+    const { work, step } = this.#done.get(key) ?? {};
+    const node = this.#nodes.get(work?.node ?? '');
+    if (work === undefined || node === undefined || node.bootedAtMs >= work.startedAtMs) return;
+    if (cause.includes(hangingJob)) operations.add('reboot fails, and names the job that hangs');
+    if (!isOk(said)) return;
+    if (step?.check === undefined) fail('true results', `${key} says ${said}, but the boot has not finished`);
+    else operations.add('check follows before the boot has finished');
   }
 
   #outcomeInStore(key: string): Work['outcome'] {

@@ -17,6 +17,7 @@ import { textOf } from '../machine.ts';
 import type { NodePlan } from '../plan.ts';
 import { agentOfProgram, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
+import { hangingJob, NodeBoot } from './node-boot.ts';
 import { NodeDisk, stateDirectory, type DiskCopy } from './node-disk.ts';
 import { hostOf } from './node-host.ts';
 import { NodeRunners } from './runners.ts';
@@ -91,6 +92,10 @@ export class FleetNode {
   /** Undefined while the machine is on. */
   offSinceMs: number | undefined;
   wentDownAtMs = -Infinity;
+  /** When a boot last finished. */
+  bootedAtMs = 0;
+  /** The present boot, or the last one while the machine is off. */
+  systemBoot = new NodeBoot(() => undefined);
   /** How often its relay has lost its session or its state directory. */
   losses = 0;
   /** Identifies the shutdown that a program has scheduled in this boot. */
@@ -105,6 +110,7 @@ export class FleetNode {
   #process: RelayProcess | undefined;
   readonly #programs = new Map<number, LocalProgram>();
   #meanRebootMs: number;
+  #meanBootMs: NodePlan['meanBootMs'];
   #lastPid = 0;
   #starts = 0;
   /** Its state directory, or the cluster, was replaced by an older one. */
@@ -115,6 +121,7 @@ export class FleetNode {
     this.#world = world;
     this.#plan = plan;
     this.#meanRebootMs = plan.meanRebootMs;
+    this.#meanBootMs = plan.meanBootMs;
     this.agent = agentOfProgram(world.plan, number);
     this.name = nameOf(this.agent);
     this.#random = world.random(`fleet/${number}`);
@@ -160,6 +167,8 @@ export class FleetNode {
   /** The machine and its relay come back, and no later reboot takes long. */
   heal(): void {
     this.#meanRebootMs = usualRebootMs;
+    this.#meanBootMs = undefined;
+    this.systemBoot.endJob(hangingJob);
     this.powerOn();
     this.startRelay();
   }
@@ -170,8 +179,28 @@ export class FleetNode {
     trace.say(`${this.name} boots`);
     this.#boot = { life: new Life(`${this.name} since ${time.nowMs}`), atMs: time.nowMs };
     this.offSinceMs = undefined;
+    this.#startBootJobs(this.#boot.life);
     this.runners.machineUp();
     this.startRelay();
+  }
+
+  #startBootJobs(life: Life): void {
+    const { time, trace } = this.#world;
+    const boot = new NodeBoot(() => {
+      if (!life.alive) return;
+      trace.say(`the boot of ${this.name} has finished`);
+      this.bootedAtMs = time.nowMs;
+    });
+    this.systemBoot = boot;
+    const meanMs = this.#starts === 0 ? undefined : this.#meanBootMs;
+    if (meanMs === undefined) this.bootedAtMs = time.nowMs;
+    else if (meanMs === 'hangs') boot.startJob(hangingJob);
+    else {
+      boot.startJob('slow.service');
+      time.after(Math.ceil(this.#random.exponential(meanMs)) + 2, life, 'input', () =>
+        boot.endJob('slow.service'),
+      );
+    }
   }
 
   /** Returns false if it is off already. */
@@ -267,7 +296,7 @@ export class FleetNode {
             parent: parent?.life.alive === true ? parent.id.pid : 0,
             session: 0,
           })),
-        boot: { unfinishedState: () => Promise.resolve(undefined), jobs: () => Promise.resolve([]) },
+        boot: this.systemBoot.systemd,
         shutdowns: { scheduled: () => this.scheduledShutdown, isStopping: () => Promise.resolve(false) },
         onWritten: (names) => names.some((name) => name.startsWith('order/')) && this.onOrderRecord(),
         onListening: (served) => {

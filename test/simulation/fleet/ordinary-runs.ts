@@ -89,7 +89,7 @@ export class OrdinaryRuns {
     );
   }
 
-  /** The node counts as working in its turn until its machine is back. */
+  /** The node counts as working in its turn until its machine has finished its boot. */
   async #reboot(program: LocalProgram, holder: string, isKept: boolean): Promise<void> {
     const { time, trace, operations, fail } = this.#world;
     const node = this.#node;
@@ -119,10 +119,38 @@ export class OrdinaryRuns {
   }
 
   /** Polls, because the end of the faults boots a machine early. */
-  #endAtBoot(): void {
+  #endAtBoot(wasOff = true): void {
     const { time } = this.#world;
-    if (this.#node.offSinceMs === undefined) this.#checks.inTurn(this.#node.name, this.#node, false);
-    else time.after(1, time.world, 'input', () => this.#endAtBoot());
+    const node = this.#node;
+    const isOff = node.offSinceMs !== undefined;
+    if (!isOff && node.systemBoot.hasFinished) return this.#checks.inTurn(node.name, node, false);
+    if (wasOff && !isOff && this.#children.chance(0.6)) this.#startInBoot();
+    time.after(isOff ? 1 : 20, time.world, 'input', () => this.#endAtBoot(isOff));
+  }
+
+  /** A unit that the boot waits for asks for the very turn that lasts until the end of that boot. */
+  #startInBoot(): void {
+    const { time, operations, fail } = this.#world;
+    const { name, systemBoot } = this.#node;
+    const program = this.#node.startProgram();
+    if (program === undefined) return;
+    const holder = `unit-${program.id.pid}`;
+    systemBoot.startJob(holder);
+    this.#asking.add(program);
+    program.exited.addEventListener('abort', () => {
+      this.#asking.delete(program);
+      systemBoot.endJob(holder);
+    });
+    const work = async (): Promise<void> => {
+      const status = await this.#ask(program, { action: 'status' });
+      if (status !== 'free') fail('turns', `a unit in the boot of ${name} finds its turn ${String(status)}`);
+      const acquire = { action: 'acquire', holder, pids: [program.id.pid], timeout_ms: 5000 };
+      while ((await this.#ask(program, acquire)) !== 'held');
+      await pause(time, program.life, this.#children.exponential(meanRunMs));
+      await this.#ask(program, { action: this.#children.pick(['release', 'leave']), holder });
+      operations.add('unit of a boot works in its turn');
+    };
+    hold(this.#world, 'turns', work().finally(program.exit));
   }
 
   /** The program is about to be killed, and its child continues the work. The guarantee needs a relay that has seen the child. */

@@ -13,6 +13,9 @@ interface Theme {
   readonly sessionGraceMs?: number;
   readonly hasSchedule?: boolean;
   readonly hasSecondRuns?: true;
+  readonly rebootsInTurns?: true;
+  /** For each node. */
+  readonly meanBootMs?: readonly (number | 'hangs')[];
   /** How long the faults of nodes continue after those of the servers. */
   readonly aloneMs: number;
   readonly serverFaults?: readonly Fault[];
@@ -166,6 +169,27 @@ const forgottenHolders = (random: Random): Theme => {
   };
 };
 
+/** Boots take long, and one may hang, while a plan or the programs of the nodes reboot one machine at a time. Relays are killed meanwhile. */
+const slowBoots = (random: Random): Theme => {
+  const reboot = { name: 'roll', reboot: { back_within: '30s' }, concurrency: 1 };
+  const look = { name: 'look', command: safeCommand };
+  // With `look`, the programs reboot. A plan with a turn would repair a node that has kept it.
+  const step = random.pick([reboot, { ...reboot, check: { command: safeCommand } }, look]);
+  const hanging = random.whole(0, nodes.length);
+  return {
+    workload: { atMs: startMs, steps: [step] },
+    aloneMs: 70_000,
+    meanBootMs: nodes.map((node) => (node === hanging ? 'hangs' : 4000)),
+    nodeFaults: nodes.map((node) => ({
+      atMs: startMs + random.whole(2000, 20_000),
+      node,
+      kind: 'kill_relay',
+      forMs: 1000,
+    })),
+    ...(step === look && { rebootsInTurns: true }),
+  };
+};
+
 /** Relays lose their state directories with an order in progress, whose time limit outlasts the simulation. */
 const forgottenOrders = (random: Random): Theme => {
   const work = random.pick([
@@ -241,6 +265,7 @@ const themes = {
   'late-claims': lateClaims,
   'interrupted-loops': interruptedLoops,
   'second-runs': secondRuns,
+  'slow-boots': slowBoots,
 } satisfies Record<string, (random: Random) => Theme>;
 
 export type FleetTheme = keyof typeof themes;
@@ -257,6 +282,7 @@ const shares: readonly (readonly [share: number, themes: readonly FleetTheme[]])
   [0.02, ['late-claims']],
   [0.05, ['interrupted-loops']],
   [0.05, ['second-runs']],
+  [0.02, ['slow-boots']],
 ];
 
 /** Undefined for most seeds. */
@@ -276,12 +302,13 @@ export const withTheme = (drawn: Plan, name: FleetTheme): Plan => {
     meanRebootMs: usualRebootMs,
   };
   const fleet: FleetPlan = {
-    nodes: nodes.map(() => node),
+    nodes: theme.meanBootMs?.map((meanBootMs) => ({ ...node, meanBootMs })) ?? nodes.map(() => node),
     faults: nodeFaults,
     aloneMs,
     workload,
     isWatched: false,
     hasSchedule: theme.hasSchedule === true,
+    ...(theme.rebootsInTurns && { rebootsInTurns: true }),
     ...(theme.hasSecondRuns && { hasSecondRuns: true }),
   };
   const endsMs = serverFaults.map((fault) => fault.atMs + ('downMs' in fault ? fault.downMs : 0));

@@ -17,3 +17,17 @@ test.each([1, 2])(
   },
   300_000,
 );
+
+test.each([
+  [1, 'check follows before the boot has finished'],
+  [4, 'unit of a boot works in its turn'],
+  [5, 'reboot fails, and names the job that hangs'],
+])(
+  'nodes whose boots are slow or hang are down one at a time: seed %i, in which a %s',
+  async (seed, event) => {
+    const { failure, statistics } = await run(drawRelaysPlan(seed, 'slow-boots'));
+    expect(failure).toBeUndefined();
+    expect(statistics.operations[event]).toBeGreaterThan(0);
+  },
+  300_000,
+);

@@ -41,6 +41,15 @@ export const relayMutations: readonly Mutation[] = [
     relays: true,
   },
   {
+    name: 'reboot-reported-during-the-boot',
+    rule: 'Without a check, a reboot order lasts until the boot has finished.',
+    file: 'relay/orders/reboot-result.ts',
+    find: 'if (timeoutMs === undefined) return undefined;',
+    replace: 'if (timeoutMs !== 0) return undefined;',
+    relays: 'slow-boots',
+    likelySeed: 5,
+  },
+  {
     name: 'wrong-boot-clock-never-corrected',
     rule: 'No node starts after the window because a clock was wrong when the cluster started.',
     file: 'store/server/periodic-work.ts',

@@ -82,4 +82,22 @@ export const turnMutations: readonly Mutation[] = [
     replace: '',
     relays: 'forgotten-holders',
   },
+  {
+    name: 'turn-released-during-the-boot',
+    rule: 'A boot releases a turn only once it has finished.',
+    file: 'relay/turns/boot-watch.ts',
+    find: 'this.hasFinished = state === undefined;',
+    replace: 'this.hasFinished = true;',
+    relays: 'slow-boots',
+    likelySeed: 4,
+  },
+  {
+    name: 'boot-waits-for-itself',
+    rule: 'A program of the boot does not wait for the turn that lasts until the end of that boot.',
+    file: 'relay/turns/holder.ts',
+    find: 'const isHeir = mayInherit();',
+    replace: 'const isHeir = false;',
+    relays: 'slow-boots',
+    likelySeed: 4,
+  },
 ];
