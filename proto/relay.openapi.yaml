@@ -644,7 +644,7 @@ paths:
                   description: '`keep` and `reboot`: why the node keeps the turn. Cut to 1,000 characters'
                 after_reboot:
                   type: boolean
-                  description: '`release` and `keep`: the turn is in use until the machine has rebooted, and ends then'
+                  description: '`release` and `keep`: the turn is in use until the machine has rebooted. A release also waits for that boot to finish'
       responses:
         '200':
           description: >
@@ -664,7 +664,7 @@ paths:
                   owes:
                     { type: string, description: 'With `held`: the key that a waiting record lists as owed' }
         '202':
-          description: The request is on disk, and takes effect when a server can be reached or the machine has rebooted
+          description: The request is on disk, and takes effect when a server can be reached, the machine has rebooted, or its boot has finished
           content:
             application/json:
               schema:

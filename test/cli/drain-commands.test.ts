@@ -169,6 +169,11 @@ test.each([
     'futurestore() { :; }; ssh() { echo "$1"; return 1; }',
     'root@fs1.example.com\n',
   ],
+  [
+    'a host lacks curl',
+    'futurestore() { :; }; ssh() { PATH=/nonexistent /bin/sh -c "$2"; }',
+    'Install curl on fs1, and run the loop again.\n',
+  ],
 ])('the upgrade of the docs touches no further server when %s', (_when, standIns, touched) => {
   const [, withNpm = '', , withPackages = '', , loop = ''] = readFileSync(
     'docs/guides/maintenance.md',
