@@ -1,5 +1,6 @@
 /** `futurestore::placeholder`: what the compiler makes of it, and what the node does with that. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { BlockList } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseDocument } from 'yaml';
@@ -224,6 +225,14 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       account: "{ 'password' => value.unwrap, 'hash' => call_function('md5', value.unwrap) }",
       rules: 'value.each_with_index.map { |rule, index| "generated_rule_number_#{index} #{rule}" }',
       taken: "value.delete('path')",
+      added: "value['host'] = call_function('ph', 'x'); nil",
+      digest_all: 'Digest::MD5.hexdigest(value.inspect)',
+      wrapping: "call_function('generate', *value)",
+      cache_data: `File.write('${node.path('calls')}', "#{value}\\n", mode: 'a'); 'constant_stored_text'`,
+      recorded: `File.write('${node.path('calls')}', "#{value}\\n", mode: 'a'); Digest::MD5.hexdigest(value)`,
+      private_address: "['10', *value.split('.').drop(1)].join('.')",
+      memoized:
+        "(@known ||= value[1]) == value[1] ? 'constant_cached_text' : call_function('generate', *value)",
       declared:
         "call_function('create_resources', 'notify', { 'inside' => { 'message' => value } }); 'a_constant_result'",
     };
@@ -259,6 +268,7 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       'account(Sensitive($p))',
       'hashed($p)',
       'legacy($p)',
+      'digest_all({ users => [{ password => sprintf("%300s", $p) }] })',
       "inline_epp('<%= $p %> <%= sha256($p) %>')",
       `template('${node.path('account.erb')}')`,
       erb('Digest::MD5.hexdigest(scope["p"])'),
@@ -274,13 +284,14 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       ...expressions.map((expression) => ['token', expression]),
       ...['word', 'host', 'ipv4', 'ipv6'].map((type) => [type, 'md5($p)']),
       ['token', 'Binary($p)'],
+      ['word', 'with({ a => b }) |$hash| { [digest_all($hash), added($hash), digest_all($hash)] }'],
     ];
     for (const [type = '', expression] of tried) {
       expect(
         await compile(`${start(type)} wrapper { 'w': value => Sensitive(${expression}) }`),
         expression,
       ).toMatch(
-        /computed from the placeholder for shared\/x is in message of Notify\[inner\].*Deferred\('futurestore::await', \['shared\/x'\]\).*futurestore::lookup/,
+        /computed from the placeholder for shared\/x is in message of Notify\[inner\].*futurestore::lookup.*Deferred\('futurestore::await', \['shared\/x'\]\) only if the module documents/,
       );
     }
     for (const [resource, place] of [
@@ -320,6 +331,88 @@ describe.skipIf(!hasConcat)('placeholders', () => {
     const catalog = await compile(passedOn);
     expect(catalog).toContain('futurestore::await');
     expect(await compile(passedOn)).toBe(catalog);
+  });
+
+  /** Compiles the expression with `$p`, and returns the lines that this has added to the file `calls`. */
+  const callsOf = async (expression: string, type = 'ipv4'): Promise<{ calls: string[]; result: string }> => {
+    node.write('calls', '');
+    const result = await compile(`$p = ph(x, { 'type' => ${type} }) $script = '${node.path('script')}'
+      notify { 'intact': message => $p; 'n': message => ${expression} }`);
+    return { calls: node.read('calls')?.split('\n').slice(0, -1) ?? [], result };
+  };
+  const writeScript = (output: string): void =>
+    writeFileSync(node.path('script'), `#!/bin/sh\necho "$1" >> ${node.path('calls')}\n${output}\n`, {
+      mode: 0o755,
+    });
+
+  // Promise: puppet-placeholders
+  test('a call with a known effect is not repeated, and a hash that it returns is still refused', async () => {
+    writeFunctions();
+    const scripts = [
+      'generate($script, $p)',
+      'call(generate, $script, $p)',
+      'wrapping([$script, $p])',
+      `inline_template('<%= scope.function_generate([@script, @p]) %>')`,
+      'inline_template(\'<%= Digest; `#{@script} #{scope["p"]}` %>\')',
+    ];
+    writeScript('echo "registered $1 with web1.dc2.example.org in /etc/ssl/db1/ServerAlive.pem"');
+    for (const expression of [...scripts, 'cache_data($p)', 'call(cache_data, $p)']) {
+      const { calls, result } = await callsOf(expression);
+      expect([calls.length, result], expression).toEqual([1, expect.stringContaining('"resources"')]);
+    }
+    writeScript('echo "$1:$(echo "$1" | sha256sum)"');
+    for (const expression of scripts) {
+      const { calls, result } = await callsOf(expression);
+      expect([calls.length, result], expression).toEqual([1, expect.stringContaining('has computed from')]);
+    }
+    expect((await callsOf('memoized([$script, $p])')).calls).toEqual([]);
+  });
+
+  test('a function that is repeated gets only reserved addresses', async () => {
+    writeFunctions();
+    const reserved = new BlockList();
+    reserved.addSubnet('240.0.0.0', 4);
+    reserved.addSubnet('2001:db8::', 32, 'ipv6');
+    for (const [type, value] of [
+      ['ipv4', '$p'],
+      ['ipv4', "$p.regsubst('[0-9]+$', '1')"],
+      ['ipv4', 'private_address($p)'],
+      ['ipv6', '$p'],
+    ] as const) {
+      const [real, invented = ''] = (await callsOf(`recorded(${value})`, type)).calls;
+      expect(invented).not.toBe(real);
+      expect(reserved.check(invented, type), `${value}: ${invented}`).toBe(true);
+    }
+  });
+
+  test('check_placeholder_hashes: false repeats no function, and lets a hash pass', async (context) => {
+    writeFunctions();
+    const setCheck = (value: string): void =>
+      compiler.write('futurestore.yaml', `check_placeholder_hashes: ${value}\n`);
+    context.onTestFinished(() => compiler.write('futurestore.yaml', `socket: ${node.agents.socket('a')}\n`));
+    setCheck('false');
+    const { calls, result } = await callsOf('recorded($p)');
+    expect([calls.length, result]).toEqual([1, expect.stringContaining('"resources"')]);
+    expect((await callsOf('$p.upcase', 'host')).result).toContain('was altered');
+    setCheck('never');
+    expect((await callsOf('recorded($p)')).result).toContain('set check_placeholder_hashes: false in');
+  });
+
+  test.each([
+    ['no placeholder', "'literal'"],
+    ['a placeholder', '$p'],
+  ])('the work of reading from a hash with %s does not grow with its size', async (_, host) => {
+    const allocated = "Integer(inline_template('<%= GC.stat(:total_allocated_objects) %>'))";
+    const objectsFor = async (size: number): Promise<number> => {
+      const error = await compile(`$p = ph(x)
+        $users = Hash(Integer[1, ${size}].map |$i| { ["user$i", { shell => '/usr/bin/bash', host => ${host} }] })
+        $first = $users.dig(user1, shell) $before = ${allocated}
+        Integer[1, 20].each |$i| { $shell = $users.dig("user$i", shell) }
+        fail("<\${${allocated} - $before}>")`);
+      return Number(/<(\d+)>/.exec(error)?.[1] ?? expect.fail(error));
+    };
+    const small = await objectsFor(20);
+    expect(await objectsFor(1000)).toBeLessThan(2 * small);
   });
 
   test('a compilation without placeholders renders a template once, also after one with placeholders', async () => {

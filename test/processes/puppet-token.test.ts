@@ -1,6 +1,6 @@
 /** A secret token goes from one node into another node's template, with a real Puppet server between them. */
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { jsonOf, textOf, type Client } from '../../src/client/index.ts';
@@ -138,11 +138,19 @@ describe.skipIf(missing !== undefined)('nodes of a Puppet server', () => {
       'String(Binary($token, "%s"))',
       `inline_template('é <%= OpenSSL::HMAC.hexdigest("SHA256", scope["token"], "text") %>')`,
       `inline_template('<%= Digest::SHA1.base64digest(@token) %>')`,
+      'md5({ users => [{ password => sprintf("%300s", $token) }] }.dig(users, 0, password))',
     ]) {
       await expect(compile(hash, '"é $hash"'), hash).rejects.toThrow(
         `computed from the placeholder for ${tokenKey} is in content of File[/account]`,
       );
       expect(JSON.stringify(await compile(hash, 'sha256(other)'))).toContain('futurestore::await');
     }
+
+    const calls = join(environment, 'calls');
+    writeFileSync(calls, '');
+    chmodSync(calls, 0o666);
+    const script = `generate('/bin/sh', '-c', 'echo call >> ${calls}; echo "$0" | sha256sum', $token)`;
+    await expect(compile(script, '$hash')).rejects.toThrow('generate() at');
+    expect(readFileSync(calls, 'utf8')).toBe('call\n');
   });
 });

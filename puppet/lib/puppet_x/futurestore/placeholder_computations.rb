@@ -1,7 +1,10 @@
 # frozen_string_literal: true
 
 require 'delegate'
+require 'forwardable'
 require 'set'
+require_relative 'placeholder_effects'
+require_relative 'placeholder_values'
 
 module PuppetX
   module Futurestore
@@ -11,7 +14,11 @@ module PuppetX
     #                                  with the placeholder    with another one
     #   md5($p)                        9e107d9d…               e4d909c2…           computed
     #   getvar('motd', $p)             Welcome!                Welcome!            not computed
+    #
+    # A call with effects is never repeated. Of its new text, what looks like a hash counts as computed.
     class PlaceholderComputations
+      extend Forwardable
+
       # `tokens`: the placeholders that went in. `place`: the function or the template.
       Source = Struct.new(:tokens, :place)
 
@@ -21,6 +28,12 @@ module PuppetX
       SHARED_SIZE = 6
       # These evaluate code whose calls are observed themselves.
       EVALUATING = %w[epp inline_epp template inline_template].freeze
+      # These return stored data or a default. Reruns would record a second call as an input of the catalog.
+      READING = %w[futurestore::lookup futurestore::lookup_all puppetdb_query].freeze
+      # Hexadecimal and Base64 text has such a change at every second or third character, and a name or a path has few.
+      CHANGE_OF_KIND = /[a-z](?=[A-Z\d])|[A-Z](?=\d)|\d(?=[A-Za-z])/.freeze
+      HASH_CHANGES = 4
+      IPV4 = /(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)/.freeze
       # Only an ERB template with such code is rendered again.
       COMPUTING = /Digest|OpenSSL|Base64|Zlib|crypt\b|\.(?:un)?pack|function_|call_function/i.freeze
 
@@ -73,18 +86,25 @@ module PuppetX
         def install
           Puppet::Pops::PuppetStack.singleton_class.prepend(Stack)
           Puppet::Parser::TemplateWrapper.prepend(Template)
+          PlaceholderEffects.install
         end
 
-        # @return [PlaceholderComputations, nil] nil in a compilation without placeholders, and while a call is repeated
-        def current
+        # @return [PlaceholderComputations, nil] nil in a compilation without placeholders, or with the check turned off
+        def of_compilation
           compiler = Puppet.lookup(:global_scope) { nil }&.compiler
-          computations = compiler&.instance_variable_get(:@futurestore_placeholders)&.computations
+          compiler&.instance_variable_get(:@futurestore_placeholders)&.computations
+        end
+
+        # @return [PlaceholderComputations, nil] also nil while a call is repeated
+        def current
+          computations = of_compilation
           computations unless computations&.repeating?
         end
 
         def observed?(receiver, message)
           message == :call && receiver.is_a?(Puppet::Pops::Functions::Function) &&
-            !receiver.is_a?(Puppet::Functions::PuppetFunction) && !EVALUATING.include?(receiver.class.name)
+            !receiver.is_a?(Puppet::Functions::PuppetFunction) && !EVALUATING.include?(receiver.class.name) &&
+            !READING.include?(receiver.class.name)
         end
       end
 
@@ -92,15 +112,21 @@ module PuppetX
       def initialize(compiler, tokens)
         @compiler = compiler
         @tokens = tokens
-        @deferred = Puppet::Pops::Types::TypeFactory.deferred.implementation_class
+        @values = PlaceholderValues.new { |text| search(text) }
         # Pieces of computed text, in lower case => Source
         @marks = {}
-        # Frozen hashes, such as the facts => their placeholders
-        @scanned = {}.compare_by_identity
+        @effects = 0
       end
 
       def repeating?
         @repeating
+      end
+
+      # Called just before an effect. One that only the repeated call has, as after a cache miss, is prevented.
+      def note_effect
+        raise Puppet::Error, 'a call that is repeated for a placeholder must have no effects' if @repeating
+
+        @effects += 1
       end
 
       # @return [Source, nil] nil: the text has nothing that was computed
@@ -114,15 +140,20 @@ module PuppetX
       # @yieldparam arguments [Array]
       # @yieldreturn the function's result
       def function(place, arguments)
-        tokens = arguments.flat_map { |one| tokens_in(one) }
+        tokens = tokens_in(arguments)
         return yield(arguments) if tokens.empty?
 
-        # The function may change its arguments.
-        given = copy(arguments, &:dup)
-        observe(-> { yield(arguments) }) do |result|
-          next if new_runs(texts(result), texts(given)).empty?
+        given = arguments.map { |one| @values.snapshot(one) }
+        observe(-> { yield(arguments) }) do |result, repeatable|
+          added = texts(result).reject { |text| given.any? { |one| one.texts.include?(text) } }
+          next if added.empty?
 
-          mark(new_runs(texts(result), texts(given) + repeated { yield(varied(given)) }), Source.new(tokens, place))
+          known = given.flat_map { |one| one.texts.to_a }
+          runs = new_runs(added, known)
+          next if runs.empty?
+
+          runs = repeatable ? new_runs(added, known + repeated { yield(varied(given.map(&:value))) }) : hashes(runs)
+          mark(runs, Source.new(tokens, place))
         end
       end
 
@@ -133,24 +164,45 @@ module PuppetX
         code = source.scan(/<%[^#%].*?%>/m).join
         return yield unless code.match?(COMPUTING)
 
-        tokens = tokens_in([source, Variables.new(scope, code, &:itself).to_hash])
+        inputs = [source, *Variables.new(scope, code, &:itself).to_hash.values]
+        tokens = tokens_in(inputs)
         return yield if tokens.empty? && !code.match?(/scope\s*(?:\[|\.lookupvar)/)
 
-        observe(original) do |result|
-          other = render(source, scope) { |value| varied(value).tap { tokens.concat(tokens_in(value)) } }
-          runs = tokens.empty? ? [] : new_runs([result], [source, *other])
-          # The time or a random number differs too, but also with the same placeholders.
-          same = runs.empty? ? '' : render(source, scope) { |value| copy(value, &:dup) }.join.b
-          mark(runs.select { |run| same.include?(run) }, Source.new(tokens, place))
+        observe(original) do |result, repeatable|
+          if repeatable && !code.match?(PlaceholderEffects::RUBY)
+            compare_renderings(result, source, scope, Source.new(tokens, place))
+          else
+            inputs += named_variables(code, scope)
+            tokens = tokens_in(inputs)
+            mark(hashes(new_runs([result], texts(inputs))), Source.new(tokens, place)) if tokens.any?
+          end
         end
       end
 
       private
 
-      # A call that has declared resources cannot be repeated.
+      # A call that has declared resources is not checked.
+      # @yieldparam repeatable [Boolean] whether the call had no known effect
       def observe(call)
-        before = @compiler.resources.size
-        call.call.tap { |result| yield(result) if @compiler.resources.size == before }
+        resources, effects = @compiler.resources.size, @effects
+        call.call.tap { |result| yield(result, @effects == effects) if @compiler.resources.size == resources }
+      end
+
+      # @param origin [Source] gets the placeholders that the template reads from its scope
+      def compare_renderings(result, source, scope, origin)
+        other = render(source, scope) { |value| varied(value).tap { origin.tokens.concat(tokens_in([value])) } }
+        runs = origin.tokens.empty? ? [] : new_runs([result], [source, *other])
+        # The time or a random number differs too, but also with the same placeholders.
+        same = runs.empty? ? '' : render(source, scope) { |value| copy(value, &:dup) }.join.b
+        mark(runs.select { |run| same.include?(run) }, origin)
+      end
+
+      def named_variables(code, scope)
+        code.scan(/scope\s*(?:\[|\.lookupvar\(?)\s*['"]([\w:]+)['"]/).flatten.select { |name| scope.exist?(name) }.map { |name| scope[name] }
+      end
+
+      def hashes(runs)
+        runs.select { |run| run.scan(%r{[A-Za-z\d+/.]+}).any? { |part| part.scan(CHANGE_OF_KIND).size >= HASH_CHANGES } }
       end
 
       # @return [Array<String>] the texts of the block's result
@@ -197,39 +249,14 @@ module PuppetX
         rest.split
       end
 
-      # @return [Array<String>] the placeholders that are in the value, or that a part of it was computed from
-      def tokens_in(value)
-        return @scanned[value] ||= tokens_in(value.to_a) if value.is_a?(Hash) && value.frozen?
-
-        text = texts(value).map(&:b).join("\n")
+      # @return [Array<String>] the placeholders that are in the text, or that a part of it was computed from
+      def search(text)
         found = @tokens.split(text).each_slice(2).flat_map { |_, piece| piece ? @tokens.originals(piece).first(1) : [] }
         found + (source_of(text)&.tokens || [])
       end
 
-      def texts(value)
-        case value
-        when String then [value]
-        when Array, Hash then value.to_a.flat_map { |one| texts(one) }
-        when Puppet::Pops::Types::PSensitiveType::Sensitive then texts(value.unwrap)
-        when @deferred then texts(value.arguments)
-        # Interpolation turns it into Base64 without a call.
-        when Puppet::Pops::Types::PBinaryType::Binary then [value.binary_buffer, value.to_s]
-        else []
-        end
-      end
-
-      # @yieldparam text [String] each string in the value
-      def copy(value, &block)
-        case value
-        when String then yield(value)
-        when Array then value.map { |one| copy(one, &block) }
-        when Hash then copy(value.to_a, &block).to_h
-        when Puppet::Pops::Types::PSensitiveType::Sensitive then value.class.new(copy(value.unwrap, &block))
-        when @deferred then @deferred.new(value.name, copy(value.arguments, &block))
-        when Puppet::Pops::Types::PBinaryType::Binary then value.class.from_binary_string(yield(value.binary_buffer))
-        else value
-        end
-      end
+      def_delegators :@values, :tokens_in, :texts, :copy
+      private :tokens_in, :texts, :copy
 
       # @return the value with other text of the same form in place of each placeholder, and of all that was computed from one
       def varied(value)
@@ -240,15 +267,27 @@ module PuppetX
             start = -1
             bytes[start, mark.size] = other(text.b[start, mark.size]) while (start = lower.index(mark, start + 1))
           end
-          bytes.force_encoding(text.encoding)
+          reserved(bytes, text.b).force_encoding(text.encoding)
         end
       end
 
-      # An address, hexadecimal digits and Base64 stay valid. Base64 ends with A before its padding. The size stays the same.
+      # A function may contact an address, so each that the original text lacks is moved into 240.0.0.0/4.
+      def reserved(bytes, original)
+        return bytes if bytes == original
+
+        real = original.scan(IPV4).to_set
+        bytes.gsub(IPV4) do |address|
+          real.include?(address) ? address : [240, *address.split('.').drop(1).map { |octet| octet.to_i % 256 }].join('.')
+        end
+      end
+
+      # An address, hexadecimal digits and Base64 stay valid. Base64 ends with A before its padding. The size stays the same, and so does
+      # the prefix of 2001:db8::/32.
       def other(piece)
         return piece.gsub(/\d+/) { |octet| 354 - octet.to_i } if piece.match?(/\A[12]\d\d(?:\.[12]\d\d){3}\z/)
 
-        piece.tr('0-9a-fg-zB-FG-Z', '1-90b-fah-zgC-FBH-ZG')
+        prefix = piece[/\A2001[\W_]{1,3}db8/i].to_s
+        prefix + piece.delete_prefix(prefix).tr('0-9a-fg-zB-FG-Z', '1-90b-fah-zgC-FBH-ZG')
       end
     end
   end

@@ -4,6 +4,7 @@ require_relative 'need'
 require_relative 'placeholder_computations'
 require_relative 'placeholder_tokens'
 require_relative 'placeholder_type'
+require_relative 'settings'
 require_relative 'text_awaits'
 
 module PuppetX
@@ -21,7 +22,7 @@ module PuppetX
           return 'use futurestore::lookup for this value' unless PlaceholderType.in_options(options) == 'token'
 
           'use futurestore::lookup if the value is no secret. A secret can only be copied into a parameter, or passed to a ' \
-            "function on the node, as in Deferred('sha256', [$placeholder])"
+            "function on the node, as in Deferred('sha256', [$placeholder]). If a module must compute with it, keep it in Hiera"
         end
       end
 
@@ -49,17 +50,18 @@ module PuppetX
         raise Puppet::ParseError, "futurestore::placeholder: #{e.message}"
       end
 
+      # @return [PlaceholderComputations, nil] nil: the check is turned off
       attr_reader :computations
 
       def initialize(compiler)
         @compiler = compiler
         @tokens = PlaceholderTokens.new
-        @computations = PlaceholderComputations.new(compiler, @tokens)
+        @computations = PlaceholderComputations.new(compiler, @tokens) if check_hashes?
         @made = {}
         @calls = {}
         @deferred = Puppet::Pops::Types::TypeFactory.deferred.implementation_class
         check_node
-        PlaceholderComputations.install
+        PlaceholderComputations.install if @computations
       end
 
       # Equal calls get equal strings.
@@ -84,6 +86,14 @@ module PuppetX
       end
 
       private
+
+      # Wrong settings do not stop a compilation, whose catalog may repair them. The settings can be from an older module.
+      def check_hashes?
+        !Settings.method_defined?(:check_placeholder_hashes?) || Settings.load.check_placeholder_hashes?
+      rescue Failure => e
+        Puppet.warning("Futurestore: #{e.message}")
+        true
+      end
 
       # A catalog that no agent has requested may be compiled without the node's facts.
       def check_node
@@ -159,7 +169,7 @@ module PuppetX
 
       # @return [Array] as PlaceholderTokens#split. If the text has something computed, its source is the first find
       def split(text)
-        source = @computations.source_of(text)
+        source = @computations&.source_of(text)
         source ? ['', source, *@tokens.split(text)] : @tokens.split(text)
       end
 
@@ -207,9 +217,11 @@ module PuppetX
 
       def refuse_computed(resource, source, problem)
         calls = @calls.values_at(*source.tokens.uniq)
+        await = "Deferred('futurestore::await', [#{calls.first.keys.inspect.tr('"', "'")}])"
         fail_at(resource, "text that #{source.place} has computed from the #{calls.join(' or the ')} #{problem}, and is wrong for " \
-                          "the real value: pass Deferred('futurestore::await', [#{calls.first.keys.inspect.tr('\"', "'")}]) instead if the " \
-                          "module accepts a Deferred, or #{calls.first.advice}")
+                          "the real value: #{calls.first.advice}. Use #{await} only if the module documents that this parameter " \
+                          "takes a Deferred. Any other module would silently compute with the call's text, which anyone can guess. " \
+                          "If the wrong text does no harm, set check_placeholder_hashes: false in #{Settings.file} on the Puppet server")
       end
 
       def fail_at(place, message)

@@ -19,6 +19,7 @@ module PuppetX
         'declare_deadline' => ['1h', 'how long declared keys stay pending if a Puppet run is lost'],
         'publish_run' => [true, 'whether nodes/<certname>/run is published'],
         'publish_first' => [false, 'whether publishers and their prerequisites are applied before other resources'],
+        'check_placeholder_hashes' => [true, 'whether a compilation repeats functions to find what they compute from placeholders'],
       }.freeze
 
       # Read again for each run, since an agent may run for weeks.
@@ -36,8 +37,10 @@ module PuppetX
         content = YAML.safe_load(File.read(path, encoding: 'utf-8')) || {}
         raise Failure.new("#{path} must contain a YAML map of settings", code: 'CONFIGURATION_INVALID') unless content.is_a?(Hash)
 
-        unless [true, false].include?(first = content.fetch('publish_first', false))
-          raise Failure.new("#{path}: publish_first must be true or false, not #{first.inspect}", code: 'CONFIGURATION_INVALID')
+        content.slice('publish_first', 'check_placeholder_hashes').each do |name, value|
+          next if [true, false].include?(value)
+
+          raise Failure.new("#{path}: #{name} must be true or false, not #{value.inspect}", code: 'CONFIGURATION_INVALID')
         end
 
         unless %w[true false].include?((publish = content.fetch('publish_run', true)).to_s)
@@ -84,6 +87,10 @@ module PuppetX
 
       def publish_first?
         value('publish_first')
+      end
+
+      def check_placeholder_hashes?
+        value('check_placeholder_hashes')
       end
 
       private
