@@ -131,6 +131,7 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
       readonly mistaken: unknown;
       readonly pieces: unknown;
       readonly accepted: unknown;
+      readonly observed: unknown;
     };
 
     beforeAll(() => {
@@ -174,6 +175,14 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
 
     test('pieces of placeholders are found, and ordinary text is not taken for one', () => {
       expect([result.unnoticed, result.mistaken]).toEqual([[], []]);
+    });
+
+    test('hashes of placeholders are found, with reserved addresses and without repeating an effect', () => {
+      expect(result.observed).toEqual([
+        { repeatedWith: [expect.stringMatching(/^240\./)], computed: [false, true] },
+        { repeatedWith: [expect.stringMatching(/^2001:db8:/)], computed: [false, true] },
+        { repeatedWith: [], computed: [false, true] },
+      ]);
     });
 
     test('no value of a placeholder can add a line, a quote, an option or a command', () => {

@@ -230,7 +230,7 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       wrapping: "call_function('generate', *value)",
       cache_data: `File.write('${node.path('calls')}', "#{value}\\n", mode: 'a'); 'constant_stored_text'`,
       recorded: `File.write('${node.path('calls')}', "#{value}\\n", mode: 'a'); Digest::MD5.hexdigest(value)`,
-      private_address: "['10', *value.split('.').drop(1)].join('.')",
+      private_address: "(@known ||= value) == value ? '10.111.112.113' : '10.221.222.223'",
       memoized:
         "(@known ||= value[1]) == value[1] ? 'constant_cached_text' : call_function('generate', *value)",
       declared:

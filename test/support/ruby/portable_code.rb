@@ -1,5 +1,6 @@
 # Runs the module's code that must give the same results in Ruby and in a Puppet server's JRuby. It reads JSON and prints JSON.
 # Puppet itself is not loaded, which would take JRuby half a minute.
+require 'digest'
 require 'json'
 
 module Puppet
@@ -13,6 +14,19 @@ module Puppet
 
     def self.create_function(*, &body)
       Function.class_eval(&body)
+    end
+  end
+
+  module Pops
+    module Types
+      module PSensitiveType; Sensitive = Struct.new(:unwrap); end
+      module PBinaryType; Binary = Class.new; end
+
+      module TypeFactory
+        def self.deferred
+          Struct.new(:implementation_class).new(Class.new)
+        end
+      end
     end
   end
 end
@@ -50,5 +64,15 @@ mistaken = [*request['ordinary'], "10.#{octets[0, 3].join('.')}"].select { |text
 accepted = placeholders.keys.to_h do |type|
   [type, request['values'].select { |value| PuppetX::Futurestore::PlaceholderType.fits?(type, value) }]
 end
-puts JSON.generate(placeholders: placeholders, pieces: pieces, unnoticed: unnoticed, mistaken: mistaken, accepted: accepted,
+computations = PuppetX::Futurestore::PlaceholderComputations.new(Struct.new(:resources).new([]), tokens)
+observed = [[v4, false], [v6, false], [token, true]].map do |placeholder, effect|
+  calls = []
+  result = computations.function('hash()', [{ 'users' => [{ 'login' => "#{'é' * 200} #{placeholder}" }] }]) do |arguments|
+    computations.note_effect if effect
+    calls << arguments.dig(0, 'users', 0, 'login').split.last
+    "plain_words #{Digest::SHA256.hexdigest(calls.last)}"
+  end
+  { repeatedWith: calls.drop(1), computed: result.split.map { |text| !computations.source_of(text).nil? } }
+end
+puts JSON.generate(observed: observed, placeholders: placeholders, pieces: pieces, unnoticed: unnoticed, mistaken: mistaken, accepted: accepted,
                    keySets: key_sets, digests: digests, labels: labels)
