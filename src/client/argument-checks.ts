@@ -214,7 +214,19 @@ function normalised(value: unknown, check: Check, owner: string): unknown {
   if (value === null) return check(undefined, owner) === undefined && check(null, owner) ? undefined : null;
   if (isOtherCollection(value)) return [...value];
   if (!isObject(value) || !switchable.some((name) => isSwitchedOff(name, value[name]))) return value;
-  return Object.fromEntries(Object.entries(value).filter(([name, one]) => !isSwitchedOff(name, one)));
+  return withoutSwitchedOff(value);
+}
+
+/** A copy that still has the original's class, inherited options and getters. */
+function withoutSwitchedOff(original: Record<string, unknown>): unknown {
+  const own = Object.entries(original).filter(([name, one]) => !isSwitchedOff(name, one));
+  const rest = new Proxy(Object.create(original) as object, {
+    get: (_, name) => {
+      const one: unknown = Reflect.get(original, name);
+      return typeof name === 'string' && isSwitchedOff(name, one) ? undefined : one;
+    },
+  });
+  return Object.setPrototypeOf(Object.fromEntries(own), rest);
 }
 
 /**

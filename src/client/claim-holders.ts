@@ -36,6 +36,12 @@ export function marked(contentType: string, session: string): string {
   return result.length <= limits.contentTypeBytesMax ? result : marked(defaultContentType, session);
 }
 
+/** A lock with the caller's value has this mark. No claimant may take it for its own claim, even if the value is its name. */
+export const markedAsLock = (contentType: string, id: string): string => `${contentType}; lock=${id}`;
+
+export const isLock = ({ contentType }: Pick<Future, 'contentType'>): boolean =>
+  /; lock=[0-9a-f]{32}$/.test(contentType);
+
 /** What a client does about a claim that has its own name. */
 export async function nextStep(
   claim: Future,

@@ -13,7 +13,7 @@ import { FuturestoreError, defaultContentType, hasErrorCode, markExpired } from 
 import type { Future, Operation, OperationResult } from '../protocol/index.ts';
 import type { ClientEnvironment } from './base/index.ts';
 import { TimedOutError } from './base/index.ts';
-import { holderOf, marked, nextStep, unmarked } from './claim-holders.ts';
+import { holderOf, isLock, marked, nextStep, unmarked } from './claim-holders.ts';
 import type { ClaimSessions } from './claim-holders.ts';
 import { resolveOperation } from './operations.ts';
 import type { RequestOptions } from './requests.ts';
@@ -104,7 +104,8 @@ export async function claimKey(
     const existingClaim = future?.state === 'resolved' ? future : undefined;
     if (existingClaim !== undefined) {
       const winner = textOf(existingClaim);
-      const standing = winner === name ? await takeOverIfFree(existingClaim, port) : 'lost';
+      const standing =
+        winner === name && !isLock(existingClaim) ? await takeOverIfFree(existingClaim, port) : 'lost';
       if (standing === 'lost') return { won: false, winner };
       if (standing === 'read again') continue;
     }

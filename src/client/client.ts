@@ -50,7 +50,7 @@ import type {
   SealOptions,
   Value,
 } from './operation-options.ts';
-import { register } from './registrations.ts';
+import { Registrations } from './registrations.ts';
 import type { RegisterOptions, Registration } from './registrations.ts';
 import { RenewedKeys } from './renewed-keys.ts';
 import { loadSeals, RequestSender } from './request-sender.ts';
@@ -89,6 +89,7 @@ export class Client extends AdminClient {
   readonly #claims: ClientClaims;
   readonly #renewedKeys: RenewedKeys;
   readonly #locks: Locks;
+  readonly #registrations: Registrations;
   readonly #logger: ClientLogger | undefined;
   #hasReportedClosed = false;
   /**
@@ -146,6 +147,7 @@ export class Client extends AdminClient {
     this.#claims = new ClientClaims({ ...parts, state });
     this.#renewedKeys = new RenewedKeys({ ...parts, logger, timeoutMs: this.#timeoutMs });
     this.#locks = new Locks(this.#renewedKeys);
+    this.#registrations = new Registrations(this.#renewedKeys);
   }
 
   get state(): ClientState {
@@ -225,6 +227,7 @@ export class Client extends AdminClient {
   /**
    * Waits until this call holds the key's lock, which then renews itself until it is released or lost. Work under it must stop when
    * `lock.signal` is aborted. Needs the verbs `subscribe`, `resolve`, `touch` and `delete`.
+   * With `timeoutMs: 0`, it throws LOCK_HELD instead of waiting.
    */
   async lock(key: string, options: LockOptions = {}): Promise<Lock> {
     return this.#locks.lock(key, options);
@@ -232,10 +235,10 @@ export class Client extends AdminClient {
 
   /**
    * Gives the key this value until it is released or the client is closed, and writes it again after an outage or a restore.
-   * Needs the verbs `resolve` and `delete`.
+   * It replaces this client's earlier registration of the key. Needs the verbs `resolve` and `delete`.
    */
   async register(key: string, value: Value, options: RegisterOptions = {}): Promise<Registration> {
-    return register(this.#renewedKeys, key, value, options);
+    return this.#registrations.register(key, value, options);
   }
 
   /**

@@ -7,7 +7,7 @@
  * - `Outbox` queues requests for that link, and fills frames. A control is a request of the client itself, such as a cancel.
  * - `Session` makes writes idempotent. `SessionRecovery` opens it on each link, and it is then `attached`.
  *
- * `#pending` has every unsettled request, oldest first. Writes get their sequence numbers in this order, and are resent in this order.
+ * `#pending` has every unsettled request, oldest first. Writes are sent and resent in this order, except that urgent ones go first.
  */
 import { FuturestoreError, limits as protocolLimits, requestProblem } from '../protocol/index.ts';
 import type {
@@ -19,19 +19,12 @@ import type {
   SubscriptionStart,
   Welcome,
 } from '../protocol/index.ts';
+import { Closing } from './closing.ts';
 import { Connection, fullJitter, requestBackoff, TokenRenewal } from './connection/index.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
 import type { ConnectionOptions, ConnectionState, Link } from './connection/index.ts';
 import type { ClientEnvironment } from './base/index.ts';
-import {
-  CallbackTimer,
-  CancelledError,
-  clientClosed,
-  errorOf,
-  isScheduled,
-  outcomeUnknown,
-  Timers,
-} from './base/index.ts';
+import { CancelledError, clientClosed, errorOf, isScheduled, outcomeUnknown, Timers } from './base/index.ts';
 import { requestTimeoutError } from './not-answered.ts';
 import { decryptEvent } from './opened-values.ts';
 import { MajorityCheck } from './majority-check.ts';
@@ -39,7 +32,7 @@ import { Outbox } from './outbox.ts';
 import type { ControlRequest } from './outbox.ts';
 import { abortError, clientFailureError, isTransient, refusalError } from './request-errors.ts';
 import { Pending, PendingRequest, checkRequest, checkRoom, contentBytes } from './requests.ts';
-import type { RequestContent, PendingOwner, WriteOptions } from './requests.ts';
+import type { RequestContent, PendingOwner, SendOptions } from './requests.ts';
 import { RewindRecovery } from './rewind-recovery.ts';
 import type { SeenStore } from './rewinds.ts';
 import { Session } from './session.ts';
@@ -53,8 +46,6 @@ import type { SubscriptionOwner, SubscriptionWatcher } from './subscription.ts';
 const socketBufferedBytesMax = 4 * 1024 * 1024;
 /** Space reserved for hello, with the longest name and version. */
 const helloBytes = 512;
-/** How long `close` waits for the answer to `close_session`. */
-const closeSessionTimeoutMs = 1_000;
 
 export interface EngineOptions extends ConnectionOptions {
   changed(state: ConnectionState): void;
@@ -69,14 +60,6 @@ export interface EngineOptions extends ConnectionOptions {
 /** Request ids start at 1. */
 const noRequest = 0;
 
-/** A `close` in progress. */
-interface Closing {
-  /** Resolves the promise of each call to `close`. */
-  readonly resolvers: (() => void)[];
-  /** The id of the `close_session` request on the current link, or `noRequest`. */
-  closeSessionRequest: number;
-}
-
 export class Engine implements PendingOwner, SubscriptionOwner {
   readonly streams: Streams;
   readonly rewinds: RewindRecovery;
@@ -87,6 +70,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   readonly #session: Session;
   readonly #recovery: SessionRecovery;
   readonly #majority: MajorityCheck;
+  readonly #closing: Closing;
   readonly #lastingSession: LastingSession | undefined;
   readonly #tokenRenewal: TokenRenewal;
   readonly #pending = new Set<Pending>();
@@ -102,14 +86,10 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #lastAttemptError: FuturestoreError | undefined;
   /** Set once the client is closed or has failed permanently. New requests throw it. */
   #finalError: FuturestoreError | undefined;
-  #closing: Closing | undefined;
   readonly #flush = (): void => {
     this.#isFlushScheduled = false;
     this.#send();
   };
-  readonly #closeDeadline = new CallbackTimer(() => {
-    this.#connection.close(clientClosed());
-  });
 
   constructor(environment: ClientEnvironment, options: EngineOptions) {
     this.#environment = environment;
@@ -120,7 +100,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       Buffer.from(environment.randomBytes(protocolLimits.sessionIdBytes)).toString('hex');
     this.#session = new Session(options.sessionGraceMs, newId, options.session?.id);
     this.#lastingSession = options.session;
-    this.#outbox = new Outbox(this.#session, (pending, error) => {
+    this.#outbox = new Outbox(this.#session, environment, (pending, error) => {
       this.#settleFailed(pending, error);
     });
     this.#tokenRenewal = new TokenRenewal(options, {
@@ -182,6 +162,11 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       connection: this.#connection,
       scheduleFlush: () => this.#scheduleFlush(),
     });
+    const closeSession = (): number | undefined =>
+      this.#session.mayWrite && options.session === undefined && this.#link !== undefined
+        ? this.#queueControl({ kind: 'close_session' })
+        : undefined;
+    this.#closing = new Closing({ ...shared, connection: this.#connection, closeSession });
     environment.defer(() => {
       this.#connection.start();
     });
@@ -196,6 +181,15 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#connection.limitPatience(limitMs, until);
   }
 
+  /** Until the result is called, paces the writes so that an urgent one waits for about `delayMs` at most. */
+  limitWriteDelay(delayMs: number): () => void {
+    const lift = this.#outbox.window.limit(delayMs);
+    return () => {
+      lift();
+      this.#scheduleFlush();
+    };
+  }
+
   get session(): Pick<Session, 'id' | 'reserve'> {
     return this.#session;
   }
@@ -203,7 +197,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   request<R>(
     content: RequestContent,
     convert: (body: AnswerBody) => R | Promise<R>,
-    options: WriteOptions,
+    options: SendOptions,
   ): Promise<R> {
     checkRequest(content, options);
     const isUnnamedWrite = content.kind === 'write' && options.name === undefined;
@@ -214,7 +208,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       );
     const bytes = contentBytes(content);
     this.#checkOpen(options.signal);
-    checkRoom(content, bytes, this.#pending.size);
+    checkRoom(content, bytes, options.isUrgent === true ? 0 : this.#pending.size);
     const pending = new PendingRequest(content, bytes, options, this.#environment.now(), this, convert);
     pending.barriersBefore = this.#outbox.barriers.count;
     this.#pending.add(pending);
@@ -248,31 +242,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     for (const pending of this.#pending)
       if (pending.content.kind === 'await') this.#settleFailed(pending, error);
     this.#finalError ??= error;
-    if (this.#connection.state.kind === 'closed') return Promise.resolve();
-    return new Promise((resolve) => {
-      if (this.#closing === undefined) {
-        this.#closing = { resolvers: [], closeSessionRequest: noRequest };
-        this.#timers.set(this.#closeDeadline, this.#environment.now() + graceMs);
-      }
-      this.#closing.resolvers.push(resolve);
-      this.#closeWhenIdle();
-    });
-  }
-
-  /** Continues a `close` once all requests are settled: closes the session if necessary, and otherwise the connection. */
-  #closeWhenIdle(): void {
-    const closing = this.#closing;
-    if (closing === undefined || this.#pending.size > 0) return;
-    const isClosingSession = closing.closeSessionRequest !== noRequest;
-    if (isClosingSession) return;
-    const mustCloseSession = this.#session.state.kind === 'attached' && this.#lastingSession === undefined;
-    if (mustCloseSession && this.#link !== undefined) {
-      // The connection is closed when the answer arrives, or at the deadline.
-      closing.closeSessionRequest = this.#queueControl({ kind: 'close_session' });
-      this.#timers.set(this.#closeDeadline, this.#environment.now() + closeSessionTimeoutMs);
-    } else {
-      this.#connection.close(clientClosed());
-    }
+    return this.#closing.start(graceMs);
   }
 
   // ---- callbacks from requests (PendingOwner)
@@ -385,7 +355,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#recovery.linkLost();
     this.rewinds.linkLost();
     this.#majority.end();
-    if (this.#closing !== undefined) this.#closing.closeSessionRequest = noRequest;
+    this.#closing.linkLost();
   }
 
   /** The client will not connect again. */
@@ -399,11 +369,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
 
   #onStateChange(state: ConnectionState): void {
     if (state.kind === 'waiting') this.#lastAttemptError = state.lastError;
-    if (state.kind === 'closed') {
-      this.#timers.clear(this.#closeDeadline);
-      for (const resolve of this.#closing?.resolvers ?? []) resolve();
-      this.#closing = undefined;
-    }
+    if (state.kind === 'closed') this.#closing.connectionClosed();
     this.#options.changed(state);
   }
 
@@ -439,7 +405,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     for (;;) {
       const link = this.#link;
       if (link === undefined || link.bufferedBytes >= socketBufferedBytesMax) return;
-      if (this.#recovery.reconnectAfterPause()) return;
+      this.#recovery.probeAfterPause();
       const isFirstFrame = !link.isHelloSent;
       // Only the first frame, which carries hello, may be sent before the server's welcome.
       if (!isFirstFrame && !link.isWelcomeReceived) return;
@@ -472,7 +438,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.rewinds.received(frame);
     if (frame.streams !== undefined) for (const packet of frame.streams) this.streams.received(packet);
     if (frame.authExpiring !== undefined) this.#tokenRenewal.begin(frame.authExpiring.remainingMs);
-    if (this.#closing !== undefined) this.#closeWhenIdle();
+    this.#closing.continueIfIdle();
     this.#scheduleFlush();
   }
 
@@ -560,9 +526,8 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       return;
     }
     if (request.body.kind === 'open_session') this.#recovery.onOpenAnswer(request, body);
-    else if (this.#closing !== undefined && request.id === this.#closing.closeSessionRequest) {
-      this.#connection.close(clientClosed());
-    }
+    else if (this.#outbox.probes.answered(request.id)) this.#connection.unstalled();
+    else this.#closing.answered(request.id);
   }
 
   // ---- completion
@@ -578,7 +543,9 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     if (pending.phase === 'done') return;
     this.#finish(pending);
     pending.fail(error);
-    if (this.#closing !== undefined) this.#closeWhenIdle();
+    // While it was backing off, it has held back the other writes.
+    if (pending.isUrgent) this.#scheduleFlush();
+    this.#closing.continueIfIdle();
   }
 
   /** Tells the server that nobody waits for the answer any more. */

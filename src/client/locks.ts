@@ -1,6 +1,7 @@
 /**
  * A lock is a key with a TTL, and a value that no other attempt has. The store refuses another value until the key is deleted or has
- * expired, so callers exclude each other even if they share a certificate or a client.
+ * expired, so callers exclude each other even if they share a certificate or a client. If the caller gives the value, its content type
+ * makes it unique.
  *
  * The store counts the TTL from when it applies a write, and the holder from when it has sent it. So the holder gives up first:
  *
@@ -9,22 +10,26 @@
  *
  * A restored cluster knows nothing of locks and renewals since its snapshot. So it must have run for a TTL before a lock is handed out.
  */
-import { withAnySignal } from '../lib/signals/index.ts';
 import { FuturestoreError, hasErrorCode, markExpired } from '../protocol/index.ts';
 import type { AnswerBody, ErrorCode } from '../protocol/index.ts';
 import { toClusterTime, toRestoreFloor } from './answers.ts';
 import { CallbackTimer, CancelledError, TimedOutError } from './base/index.ts';
+import { CallQueues } from './call-queues.ts';
+import { markedAsLock } from './claim-holders.ts';
+import type { Value } from './operation-options.ts';
 import { toResolve, toTouch } from './operations.ts';
-import { defaultTtlMs, isReplaced, RenewedKey } from './renewed-keys.ts';
-import type { RenewedKeys, Written } from './renewed-keys.ts';
+import { anyAborted, defaultTtlMs, isReplaced, RenewedKey } from './renewed-keys.ts';
+import type { KeyKind, RenewedKeys, Written } from './renewed-keys.ts';
 import type { RequestOptions } from './requests.ts';
 import { firstEpoch } from './restore-floor.ts';
 import type { Resolve } from './sealed/index.ts';
 
-/** `timeoutMs` and `signal` apply only until the call returns. */
+/** `timeoutMs` and `signal` apply only until the call returns. With `timeoutMs: 0`, it makes one attempt, and fails with LOCK_HELD if the lock is held. */
 export interface LockOptions extends RequestOptions {
   /** How long the lock outlasts a holder that has crashed or is cut off. Default: 10 s. */
   readonly ttlMs?: number;
+  /** The key's value while this call holds the lock, such as the leader's address. Callers with equal values still exclude each other. */
+  readonly value?: Value;
 }
 
 export interface Lock extends AsyncDisposable {
@@ -45,20 +50,27 @@ const lateAnswersMax = 3;
 /** The restore floor is this multiple of the cluster time at which the restored cluster has started. */
 const floorPerMs = 100;
 
+/** How long a single attempt waits for the servers, unless the client has a default timeout. It outlasts an election. */
+const attemptTimeoutMs = 10_000;
+
+const kind: KeyKind = {
+  needs: 'a lock needs the verbs subscribe, resolve, touch and delete',
+  // Not the revision, because the holder changes that when it fences a write with `touch`.
+  ifOwn: ({ generation }) => ({ ifGeneration: generation }),
+};
+
 const unanswered = 'the servers have not answered';
 
 /** One call of `lock`. */
 interface Call {
   readonly key: string;
   readonly ttlMs: number;
+  /** The write of the caller's own value. */
+  readonly given: Resolve | undefined;
+  readonly isOneAttempt: boolean;
   /** What the call is waiting for, for the message of a timeout. */
   obstacle: string;
 }
-
-const anyAborted = (...signals: AbortSignal[]): Promise<void> =>
-  withAnySignal(signals, async (any) => {
-    if (!any.aborted) await new Promise((resolve) => any.addEventListener('abort', resolve));
-  });
 
 /** Undefined if the cluster was not restored, or the time is unknown because an earlier cluster's numbers were higher. */
 function toMsSinceRestore(body: AnswerBody): number | undefined {
@@ -69,8 +81,8 @@ function toMsSinceRestore(body: AnswerBody): number | undefined {
 
 export class Locks {
   readonly #owner: RenewedKeys;
-  /** The waiting calls for each key. Only the first one competes, and its controller is aborted to tell it so. */
-  readonly #queues = new Map<string, Set<AbortController>>();
+  /** Of the calls that wait for a key, only the first one competes. */
+  readonly #queues = new CallQueues();
 
   constructor(owner: RenewedKeys) {
     this.#owner = owner;
@@ -78,26 +90,33 @@ export class Locks {
 
   async lock(key: string, options: LockOptions): Promise<Lock> {
     const { sender, environment, timeoutMs: defaultTimeoutMs } = this.#owner.parts;
-    const { timeoutMs = defaultTimeoutMs } = options;
+    const isOneAttempt = options.timeoutMs === 0;
+    const timeoutMs = isOneAttempt
+      ? (defaultTimeoutMs ?? attemptTimeoutMs)
+      : (options.timeoutMs ?? defaultTimeoutMs);
     const endMs = environment.now() + (timeoutMs ?? Infinity);
+    const ttlMs = options.ttlMs ?? defaultTtlMs;
+    const value = options.value ?? undefined;
     const call = {
       key,
-      ttlMs: options.ttlMs ?? defaultTtlMs,
-      obstacle: 'this client is also waiting for it',
+      ttlMs,
+      given: value === undefined ? undefined : toResolve(key, value, { ttlMs }),
+      isOneAttempt,
+      obstacle: isOneAttempt ? unanswered : 'this client is also waiting for it',
     };
-    const queue = this.#queues.get(key) ?? new Set();
-    const isFirst = new AbortController();
-    if (queue.size === 0) isFirst.abort();
-    this.#queues.set(key, queue.add(isFirst));
+    const place = isOneAttempt ? undefined : this.#queues.join(key);
     try {
-      return await this.#owner.call(options.signal, async (cancelled) => {
+      return await this.#owner.call(kind, ttlMs, options.signal, async (cancelled) => {
         // A standby must not find out only at its takeover that it lacks a verb.
-        const operations = [this.#newValue(call), toTouch(key, call.ttlMs)];
-        const remaining = sender.sharedDeadline({ ...options, signal: cancelled });
+        const operations = [this.#newValue(call), toTouch(key, ttlMs)];
+        const remaining = sender.sharedDeadline({
+          ...(timeoutMs !== undefined && { timeoutMs }),
+          signal: cancelled,
+        });
         await this.#owner.checkAllowed(key, operations, remaining);
         try {
-          return await this.#until(endMs, [cancelled], async (signal) => {
-            await anyAborted(isFirst.signal, signal);
+          return await this.#owner.until(endMs, [cancelled], async (signal) => {
+            if (place !== undefined) await anyAborted(place.isFirst, signal);
             return this.#win(call, signal, remaining);
           });
         } catch (error) {
@@ -111,19 +130,16 @@ export class Locks {
         }
       });
     } finally {
-      queue.delete(isFirst);
-      const [next] = queue;
-      if (next === undefined) this.#queues.delete(key);
-      else next.abort();
+      place?.leave();
     }
   }
 
   async #win(call: Call, signal: AbortSignal, remaining: () => RequestOptions): Promise<Lock> {
-    const { key, ttlMs } = call;
+    const { key, ttlMs, isOneAttempt } = call;
     for (let lateAnswers = 0; lateAnswers < lateAnswersMax;) {
-      await this.#untilFree(call, signal);
+      if (!isOneAttempt) await this.#untilFree(call, signal);
       const value = this.#newValue(call);
-      const held = new RenewedKey(this.#owner, value, ttlMs);
+      const held = new RenewedKey(this.#owner, kind, value, ttlMs);
       try {
         const won = await held.write([value], remaining());
         if (this.#owner.parts.environment.now() - won.sentMs < ttlMs / 2) {
@@ -133,18 +149,28 @@ export class Locks {
           if (!lock.signal.aborted) return lock;
         } else lateAnswers += 1;
         void held.release();
+        // The next attempt could take the value of this one for another holder's.
+        if (isOneAttempt) break;
       } catch (error) {
         void held.end(error);
+        if (isOneAttempt && hasErrorCode(error, 'ALREADY_SETTLED'))
+          throw new FuturestoreError(
+            'LOCK_HELD',
+            `the lock ${key} is held by another caller: try again later, or wait for it with a timeoutMs above 0`,
+          );
+        if (isOneAttempt) throw error;
         if (!hasErrorCode(error, 'ALREADY_SETTLED') && !hasErrorCode(error, 'OUTCOME_UNKNOWN')) throw error;
         lateAnswers = 0;
       }
     }
-    const message = `the lock ${key} could not be confirmed within half of its TTL of ${ttlMs} ms, in ${lateAnswersMax} attempts: use a longer TTL`;
+    const attempts = isOneAttempt ? '' : `, in ${lateAnswersMax} attempts`;
+    const message = `the lock ${key} could not be confirmed within half of its TTL of ${ttlMs} ms${attempts}: use a longer TTL`;
     throw markExpired(new TimedOutError(message, /* mayHaveHappened */ false));
   }
 
-  #newValue({ key, ttlMs }: Call): Resolve {
+  #newValue({ key, ttlMs, given }: Call): Resolve {
     const id = Buffer.from(this.#owner.parts.environment.randomBytes(16)).toString('hex');
+    if (given !== undefined) return { ...given, contentType: markedAsLock(given.contentType, id) };
     return toResolve(key, `lock ${id}`, { ttlMs });
   }
 
@@ -167,23 +193,7 @@ export class Locks {
     const sinceMs = await engine.request({ kind: 'clock' }, toMsSinceRestore, { signal });
     if (sinceMs === undefined || sinceMs >= call.ttlMs) return;
     call.obstacle = `the store was restored less than its TTL of ${call.ttlMs} ms ago, so it may still have a holder`;
-    await this.#until(environment.now() + call.ttlMs - sinceMs, [signal, lost], anyAborted);
-  }
-
-  /** Gives `work` a signal that is aborted at `endMs`, or with one of the others. */
-  async #until<Result>(
-    endMs: number,
-    others: readonly AbortSignal[],
-    work: (signal: AbortSignal) => Promise<Result>,
-  ): Promise<Result> {
-    const late = new AbortController();
-    const timer = new CallbackTimer(() => late.abort());
-    this.#owner.timers.set(timer, endMs);
-    try {
-      return await withAnySignal([late.signal, ...others], work);
-    } finally {
-      this.#owner.timers.clear(timer);
-    }
+    await this.#owner.until(environment.now() + call.ttlMs - sinceMs, [signal, lost], anyAborted);
   }
 
   #keep(held: RenewedKey, value: Resolve, won: Written, ttlMs: number): Lock {

@@ -6,19 +6,26 @@
  *
  * Each write gets the next sequence number of the session when it is first sent; until then its `sequence` is 0. The cluster remembers its
  * answers by these numbers, and a write keeps its number on the next link, so a resent write is applied only once.
+ *
+ * So the numbers follow the order of sending, and an urgent write can overtake the queued ones without disturbing them.
  */
 import { Queue, TransientMap } from '../lib/collections/index.ts';
 import { levelNeeded, limits as protocolLimits } from '../protocol/index.ts';
 import type { FuturestoreError, ProtocolLimits, Request, RequestBody, Welcome } from '../protocol/index.ts';
+import type { ClientEnvironment } from './base/index.ts';
+import { PauseProbes } from './pause-probes.ts';
 import { Pending, writeSessionLostError, serverTooOld, requestBytesWith, tooLarge } from './requests.ts';
 import type { Session } from './session.ts';
 import type { Subscription } from './subscription.ts';
 import { WriteBarriers } from './write-barriers.ts';
+import { WriteWindow } from './write-window.ts';
 
 /** The share of the requests in flight that may be awaits. They can wait for long, and must not block the others. */
 const awaitsShare = 0.75;
 /** How many of the requests in flight are reserved for cancels, subscriptions and the session. */
 const controlReserve = 32;
+/** While the window is limited, this many of the answers that a server remembers are reserved for urgent writes. */
+const urgentReserve = 512;
 /** How many requests a server accepts in one frame. */
 const requestsPerFrameMax = protocolLimits.requestsInFlightPerConnectionMax;
 /** The protocol level that every server understands. */
@@ -35,11 +42,18 @@ export interface ControlRequest {
 export class Outbox {
   /** Unlike the queues, they outlast the link. */
   readonly barriers = new WriteBarriers();
+  readonly window: WriteWindow;
+  readonly probes = new PauseProbes();
   readonly #session: Session;
   /** Called with a request that can't be sent, and the reason. It must settle the request, which drops it from its queue. */
   readonly #refuse: (pending: Pending, error: FuturestoreError) => void;
   readonly #controls = new Queue<ControlRequest>();
+  readonly #urgentWrites = new Queue<Pending>();
+  /** Those with a sequence number. Behind a write that waits for a number, they would wait for their own answers. */
+  readonly #repeatedWrites = new Queue<Pending>();
   readonly #writes = new Queue<Pending>();
+  /** Urgent writes that are backing off. The others wait for them, or they would use up a rate limit again. */
+  readonly #refusedUrgent = new Set<Pending>();
   readonly #otherRequests = new Queue<Pending>();
   readonly #awaits = new Queue<Pending>();
   readonly #inFlight = new TransientMap<number, Pending | ControlRequest>();
@@ -51,7 +65,12 @@ export class Outbox {
   /** The server's first message on this link, with its limits and protocol level. Undefined until it arrives. */
   #welcome: Welcome | undefined;
 
-  constructor(session: Session, refuse: (pending: Pending, error: FuturestoreError) => void) {
+  constructor(
+    session: Session,
+    environment: ClientEnvironment,
+    refuse: (pending: Pending, error: FuturestoreError) => void,
+  ) {
+    this.window = new WriteWindow(() => environment.now());
     this.#session = session;
     this.#refuse = refuse;
   }
@@ -73,7 +92,10 @@ export class Outbox {
   }
 
   get hasWrites(): boolean {
-    return firstQueued(this.#writes) !== undefined;
+    return (
+      (firstQueued(this.#writes) ?? firstQueued(this.#repeatedWrites) ?? firstQueued(this.#urgentWrites)) !==
+      undefined
+    );
   }
 
   /** The writes that were sent in the present session and have no answer yet, in the order of their sequence numbers. */
@@ -89,6 +111,7 @@ export class Outbox {
   }
 
   enqueue(pending: Pending): void {
+    if (pending.isUrgent) this.#refusedUrgent.delete(pending);
     this.#queueOf(pending).push(pending);
   }
 
@@ -122,7 +145,11 @@ export class Outbox {
   clear(): void {
     this.#welcome = undefined;
     this.#controls.clear();
+    this.#urgentWrites.clear();
+    this.#repeatedWrites.clear();
     this.#writes.clear();
+    this.window.clear();
+    this.probes.clear();
     this.#otherRequests.clear();
     this.#awaits.clear();
     for (const request of this.#inFlight.values()) {
@@ -139,13 +166,18 @@ export class Outbox {
     const request = this.#inFlight.get(id);
     if (request === undefined) return undefined;
     this.#inFlight.delete(id);
-    if (request instanceof Pending && request.content.kind === 'await') this.#awaitsInFlight -= 1;
+    if (!(request instanceof Pending)) return request;
+    if (request.content.kind === 'await') this.#awaitsInFlight -= 1;
+    this.window.answered(id);
+    // Unless the answer is a temporary refusal, `forget` follows at once.
+    if (request.isUrgent && request.phase !== 'done') this.#refusedUrgent.add(request);
     return request;
   }
 
   /** Call it when the request has settled. A write then no longer counts as unanswered. */
   forget(pending: Pending): void {
     if (pending.sequence !== 0) this.#unansweredWrites.delete(pending.sequence);
+    if (pending.isUrgent) this.#refusedUrgent.delete(pending);
   }
 
   /** Fills the next frame: first `openSession`, which opens the session, then controls, writes, other requests, and awaits. */
@@ -162,7 +194,7 @@ export class Outbox {
     bytesLeft = this.#fillControls(requests, bytesLeft);
     // The frame is full, and nothing may overtake the remaining controls.
     if (this.#controls.length > 0) return requests;
-    if (this.#session.mayWrite) bytesLeft = this.#fill(this.#writes, requests, bytesLeft, nowMs);
+    if (this.#session.mayWrite) bytesLeft = this.#fillWrites(requests, bytesLeft, nowMs);
     bytesLeft = this.#fill(this.#otherRequests, requests, bytesLeft, nowMs);
     this.#fill(this.#awaits, requests, bytesLeft, nowMs);
     return requests;
@@ -170,7 +202,8 @@ export class Outbox {
 
   #queueOf(pending: Pending): Queue<Pending> {
     const { kind } = pending.content;
-    if (kind === 'write') return this.#writes;
+    if (pending.isUrgent) return this.#urgentWrites;
+    if (kind === 'write') return pending.sequence === 0 ? this.#writes : this.#repeatedWrites;
     return kind === 'await' ? this.#awaits : this.#otherRequests;
   }
 
@@ -188,6 +221,14 @@ export class Outbox {
       requests.push(request);
     }
     return bytesLeft;
+  }
+
+  #fillWrites(requests: Request[], bytes: number, nowMs: number): number {
+    let bytesLeft = this.#fill(this.#urgentWrites, requests, bytes, nowMs);
+    if (this.#refusedUrgent.size > 0) return bytesLeft;
+    bytesLeft = this.#fill(this.#repeatedWrites, requests, bytesLeft, nowMs);
+    if (firstQueued(this.#repeatedWrites) !== undefined) return bytesLeft;
+    return this.#fill(this.#writes, requests, bytesLeft, nowMs);
   }
 
   /** Moves as many requests from the queue to `requests` as the limits allow. Returns the bytes left in the frame. */
@@ -209,7 +250,8 @@ export class Outbox {
       const isAwait = pending.content.kind === 'await';
       if (isAwait && this.#awaitsInFlight >= awaitsMax) return bytesLeft;
       if (pending.content.kind === 'write') {
-        if (this.barriers.holds(pending)) return bytesLeft;
+        if (this.probes.holds(pending)) return bytesLeft;
+        if (!pending.isUrgent && (this.window.isFull || this.barriers.holds(pending))) return bytesLeft;
         const hasSequence = this.#tryAssignSequence(pending);
         if (!hasSequence) return bytesLeft;
       }
@@ -239,6 +281,7 @@ export class Outbox {
     pending.phase = 'in_flight';
     pending.sent = true;
     this.#inFlight.set(id, pending);
+    if (body.kind === 'write') this.window.sent(id, pending.bytes, nowMs);
     if (pending.timeoutMs === undefined) return { id, body };
     const leftMs = Math.ceil(pending.deadlineAtMs - nowMs);
     return { id, timeoutMs: Math.min(pending.timeoutMs, Math.max(1, leftMs)), body };
@@ -248,7 +291,8 @@ export class Outbox {
   #tryAssignSequence(pending: Pending): boolean {
     if (pending.sequence === 0) {
       const answersToRemember = this.#session.nextSequence - this.#firstUnansweredSequence();
-      if (answersToRemember >= protocolLimits.rememberedAnswersMax) return false;
+      const reserve = this.window.isLimited && !pending.isUrgent ? urgentReserve : 0;
+      if (answersToRemember + reserve >= protocolLimits.rememberedAnswersMax) return false;
       pending.sequence = this.#session.takeSequence(pending.name?.sequence);
       this.#unansweredWrites.set(pending.sequence, pending);
     }

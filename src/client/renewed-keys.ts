@@ -3,7 +3,15 @@ import { withAnySignal } from '../lib/signals/index.ts';
 import { hasErrorCode } from '../protocol/index.ts';
 import type { FuturestoreError, Operation, OperationResult } from '../protocol/index.ts';
 import { toOperationResult } from './answers.ts';
-import { CallbackTimer, CancelledError, isScheduled, reportBackgroundError, Timers } from './base/index.ts';
+import {
+  CallbackTimer,
+  CancelledError,
+  errorOf,
+  isScheduled,
+  OperationFailedError,
+  reportBackgroundError,
+  Timers,
+} from './base/index.ts';
 import type { ClientEnvironment, ClientLogger } from './base/index.ts';
 import type { Engine } from './engine.ts';
 import { toDelete } from './operations.ts';
@@ -14,6 +22,8 @@ import type { Resolve } from './sealed/index.ts';
 
 export const defaultTtlMs = 10_000;
 const renewalsPerTtl = 4;
+/** The share of the TTL for which a renewal may wait behind other writes. It still arrives in time if the link becomes three times slower. */
+const delayShare = 1 / 8;
 
 interface Parts {
   readonly environment: ClientEnvironment;
@@ -22,6 +32,14 @@ interface Parts {
   readonly logger: ClientLogger | undefined;
   /** The client's default timeout. */
   readonly timeoutMs: number | undefined;
+}
+
+/** What locks and registrations do differently. */
+export interface KeyKind {
+  /** Follows a denial, which names only the first verb that is missing. */
+  readonly needs: string;
+  /** The preconditions under which the key still has the value of this write. */
+  ifOwn(written: OperationResult): Resolve['preconditions'];
 }
 
 /** A successful write. The TTL has started at some time after `sentMs`. */
@@ -39,6 +57,11 @@ export const isUnanswered = (error: unknown): boolean =>
 
 const mayHaveHappened = (error: unknown): boolean =>
   hasErrorCode(error, 'OUTCOME_UNKNOWN') || Reflect.get(error as object, 'mayHaveHappened') === true;
+
+export const anyAborted = (...signals: AbortSignal[]): Promise<void> =>
+  withAnySignal(signals, async (any) => {
+    if (!any.aborted) await new Promise((resolve) => any.addEventListener('abort', resolve));
+  });
 
 /** For writes that may safely be applied twice. */
 export async function untilKnown<Result>(write: () => Promise<Result>): Promise<Result> {
@@ -68,20 +91,54 @@ export class RenewedKeys {
     this.timers = new Timers(parts.environment);
   }
 
-  /** Runs a call of `lock` or `register`. `work` gets a signal that is also aborted when the client is closed. */
+  /**
+   * Runs a call of `lock` or `register`. `work` gets a signal that is also aborted when the client is closed. Writes are already paced,
+   * so that the first one does not find the link full.
+   */
   async call<Result>(
+    { needs }: KeyKind,
+    ttlMs: number,
     signal: AbortSignal | undefined,
     work: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
+    const endPacing = this.pace(ttlMs);
     try {
       return await withAnySignal([signal, this.#closed.signal], work);
     } catch (error) {
       if (error instanceof CancelledError) this.#closed.signal.throwIfAborted();
-      throw error;
+      if (!hasErrorCode(error, 'PERMISSION_DENIED')) throw error;
+      const operation = error instanceof OperationFailedError && { operation: error.operation };
+      throw errorOf({ code: 'PERMISSION_DENIED', message: `${error.message} (${needs})`, ...operation });
+    } finally {
+      endPacing();
     }
   }
 
-  /** Throws unless the policies allow these operations and a delete. They are checked before the condition, which never holds. */
+  /** Keeps the program's writes from delaying renewals, until the result is called. */
+  pace(ttlMs: number): () => void {
+    return this.parts.engine.limitWriteDelay(ttlMs * delayShare);
+  }
+
+  /** Gives `work` a signal that is aborted at `endMs`, or with one of the others. */
+  async until<Result>(
+    endMs: number,
+    others: readonly AbortSignal[],
+    work: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    const late = new AbortController();
+    const timer = new CallbackTimer(() => late.abort());
+    this.timers.set(timer, endMs);
+    try {
+      return await withAnySignal([late.signal, ...others], work);
+    } finally {
+      this.timers.clear(timer);
+    }
+  }
+
+  /**
+   * Throws unless the policies allow these operations and a delete. They are checked before the condition, which never holds.
+   * This write is not urgent. So the program's earlier writes take effect before the key is written.
+   */
   async checkAllowed(key: string, more: readonly Operation[], options: () => RequestOptions): Promise<void> {
     const operations = [toDelete(key, { ifRevision: Number.MAX_SAFE_INTEGER }), ...more];
     try {
@@ -114,20 +171,25 @@ export class RenewedKeys {
 
 export class RenewedKey {
   readonly #owner: RenewedKeys;
+  readonly #kind: KeyKind;
   readonly #value: Resolve;
   readonly #ttlMs: number;
   readonly #ended = new AbortController();
   #renewal: CallbackTimer | undefined;
-  /** The preconditions for deleting the value. Empty while the revision of the last write is unknown, and undefined if there was none. */
+  /** Aborted when the renewals that `renew` has started must stop. */
+  #renewing: AbortController | undefined;
+  /** The preconditions for deleting the value. Empty while the result of the last write is unknown, and undefined if there was none. */
   #ifOwn: Resolve['preconditions'] | undefined;
   #deleted: Promise<void> | undefined;
 
   /** `value` must not supersede, so that it fails if the key has another value. */
-  constructor(owner: RenewedKeys, value: Resolve, ttlMs: number) {
+  constructor(owner: RenewedKeys, kind: KeyKind, value: Resolve, ttlMs: number) {
+    this.#kind = kind;
     this.#owner = owner;
     this.#value = value;
     this.#ttlMs = ttlMs;
     owner.keys.add(this);
+    this.signal.addEventListener('abort', owner.pace(ttlMs));
   }
 
   /** Aborted by `end`. */
@@ -140,8 +202,8 @@ export class RenewedKey {
     const [before, sentMs] = [this.#ifOwn, environment.now()];
     this.#ifOwn = {};
     try {
-      const result = await sender.write(operations, toOperationResult, options);
-      this.#ifOwn = { ifRevision: result.revision };
+      const result = await sender.write(operations, toOperationResult, options, /* isUrgent */ true);
+      this.#ifOwn = this.#kind.ifOwn(result);
       return { ...result, sentMs };
     } catch (error) {
       if (!mayHaveHappened(error)) this.#ifOwn = before;
@@ -149,24 +211,26 @@ export class RenewedKey {
     }
   }
 
-  /** Repeats a write until `end`, one at a time, and passes on each outcome. */
+  /** Repeats a write until `end` or `stopRenewing`, one at a time, and passes on each outcome. */
   renew(
-    first: Written,
+    first: Pick<Written, 'sentMs'>,
     operations: readonly Operation[],
     onOutcome: (outcome: Written | FuturestoreError) => void,
   ): void {
+    if (this.signal.aborted) return;
     const { timers } = this.#owner;
+    const { signal } = (this.#renewing = new AbortController());
     // With a timeout, a failure has a reason, and a write that has waited for long is replaced by one that proves more.
-    const options = { signal: this.signal, timeoutMs: Math.ceil(this.#ttlMs / 2) };
+    const options = { signal, timeoutMs: Math.ceil(this.#ttlMs / 2) };
     const scheduleAfter = (sentMs: number): void => {
-      if (!this.signal.aborted) timers.set(renewal, sentMs + this.#ttlMs / renewalsPerTtl);
+      if (!signal.aborted) timers.set(renewal, sentMs + this.#ttlMs / renewalsPerTtl);
     };
     const renewOnce = async (nowMs: number): Promise<void> => {
       const outcome = await this.write(operations, options).catch((error: FuturestoreError) => error);
       scheduleAfter(nowMs);
       // The session was lost, perhaps in a restore.
       if (hasErrorCode(outcome, 'OUTCOME_UNKNOWN')) this.renewNow();
-      if (!this.signal.aborted) onOutcome(outcome);
+      if (!signal.aborted) onOutcome(outcome);
     };
     const renewal = new CallbackTimer((nowMs) => void renewOnce(nowMs));
     this.#renewal = renewal;
@@ -178,9 +242,15 @@ export class RenewedKey {
     if (this.#renewal !== undefined && isScheduled(this.#renewal)) this.#owner.timers.set(this.#renewal, 0);
   }
 
+  /** Also cancels a renewal in progress, so that it is not sent again. */
+  stopRenewing(): void {
+    if (this.#renewal !== undefined) this.#owner.timers.clear(this.#renewal);
+    this.#renewing?.abort();
+  }
+
   /** Aborts the signal, and only then deletes the value. Never rejects, because the TTL ends the value anyway. */
   end(reason: unknown): Promise<void> {
-    if (this.#renewal !== undefined) this.#owner.timers.clear(this.#renewal);
+    this.stopRenewing();
     this.#ended.abort(reason);
     this.#owner.keys.delete(this);
     // A listener of the signal may have called this method.
@@ -191,6 +261,13 @@ export class RenewedKey {
     return this.end(new CancelledError(`${this.#value.key} was released`, false, undefined));
   }
 
+  /** Ends without deleting the value, because another registration of this client keeps the key. */
+  giveWay(): void {
+    this.#deleted ??= Promise.resolve();
+    void this.release();
+  }
+
+  /** Not urgent, so that the writes that were made under a lock take effect first. */
   async #delete(): Promise<void> {
     const [{ key }, preconditions] = [this.#value, this.#ifOwn];
     if (preconditions === undefined || this.#owner.hasFailed) return;

@@ -52,9 +52,11 @@ export class RequestSender {
     content: RequestContent,
     convert: (body: AnswerBody) => R | Promise<R>,
     options: WriteOptions,
+    isUrgent = false,
   ): Promise<R> {
     const { timeoutMs = this.#defaultTimeoutMs, signal, name } = options;
     return this.#engine.request(content, convert, {
+      isUrgent,
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
       ...(signal === undefined ? {} : { signal }),
       ...(name === undefined || content.kind !== 'write' ? {} : { name }),
@@ -94,6 +96,7 @@ export class RequestSender {
     operations: readonly Operation[],
     convert: (body: AnswerBody) => R,
     options: WriteOptions,
+    isUrgent = false,
   ): Promise<R> {
     this.#hasTiedFutures ||= operations.some((operation) => operation.kind === 'declare' && operation.tied);
     const convertAndTrack = (body: AnswerBody): R => {
@@ -102,7 +105,7 @@ export class RequestSender {
       this.#blockingAwaits.written(operations);
       return result;
     };
-    return this.request({ kind: 'write', operations }, convertAndTrack, options);
+    return this.request({ kind: 'write', operations }, convertAndTrack, options, isUrgent);
   }
 
   writeOne(operation: Operation, options: RequestOptions): Promise<OperationResult> {

@@ -43,6 +43,11 @@ export interface WriteOptions extends RequestOptions {
   readonly name?: WriteName;
 }
 
+export interface SendOptions extends WriteOptions {
+  /** For the writes that win or renew a lock or registration. They overtake the program's writes that are not sent yet. */
+  readonly isUrgent?: boolean;
+}
+
 export type Phase =
   /** It waits for a connection, for the session, or for room in a frame. */
   | 'queued'
@@ -68,6 +73,7 @@ export abstract class Pending implements Timed {
   readonly deadlineAtMs: number;
   /** If it is set, the write may be sent only under this name. */
   readonly name: WriteName | undefined;
+  readonly isUrgent: boolean;
   readonly #owner: PendingOwner;
   readonly #signal: AbortSignal | undefined;
   phase: Phase = 'queued';
@@ -92,7 +98,7 @@ export abstract class Pending implements Timed {
   constructor(
     content: RequestContent,
     bytes: number,
-    options: WriteOptions,
+    options: SendOptions,
     nowMs: number,
     owner: PendingOwner,
   ) {
@@ -100,6 +106,7 @@ export abstract class Pending implements Timed {
     this.bytes = bytes;
     this.timeoutMs = options.timeoutMs;
     this.name = options.name;
+    this.isUrgent = options.isUrgent === true;
     this.deadlineAtMs = options.timeoutMs === undefined ? Infinity : nowMs + options.timeoutMs;
     this.#owner = owner;
     this.#signal = options.signal;
@@ -146,7 +153,7 @@ export class PendingRequest<R> extends Pending {
   constructor(
     content: RequestContent,
     bytes: number,
-    options: WriteOptions,
+    options: SendOptions,
     nowMs: number,
     owner: PendingOwner,
     convert: (body: AnswerBody) => R | Promise<R>,

@@ -78,15 +78,14 @@ export class SessionRecovery {
       this.#abandonSession('the session was disconnected for too long to be resumed safely');
   }
 
-  /**
-   * Replaces the connection before the first write after a long pause, and returns true. If that write went to a dead connection, and the
-   * session had expired, nobody could tell that it never arrived.
-   */
-  reconnectAfterPause(): boolean {
-    const { session, outbox, connection } = this.#parts;
-    if (!session.mayWrite || !outbox.hasWrites || !connection.isAfterPause) return false;
-    connection.reconnect(new FuturestoreError('UNAVAILABLE', 'this process was paused: connecting again'));
-    return true;
+  /** Before the first write after a long pause, tests the connection. The search for another one ends if the server answers. */
+  probeAfterPause(): void {
+    const { session, outbox, connection, pending } = this.#parts;
+    if (!session.mayWrite || !outbox.hasWrites || !connection.takePause()) return;
+    // Every server answers a cancel by itself, and needs no permission for it.
+    const probe = outbox.control({ kind: 'cancel', request: outbox.takeId() });
+    outbox.probes.sent(probe, [...pending]);
+    connection.stalled('has not answered since this process was paused');
   }
 
   /** If the session must be opened or resumed now, marks it as `opening` and returns the request to send. */

@@ -120,6 +120,15 @@ const revocation = either((value) => (isObject(value) && revocations.get(value['
 const operations = listOf(preparedOperation, 'a function, or an array of operations');
 const closing = is.options<CloseOptions>({ graceMs: optionalNumber });
 
+const lockOptions = optionalOptions<LockOptions>({ ...request, ttlMs: optionalNumber, value: anything });
+/** Web Locks run a callback under the lock. Ignoring it would skip the work, and keep the lock. */
+const noCallback =
+  (otherwise: Check): Check =>
+  (value, owner) =>
+    typeof value === 'function'
+      ? ' is a function, but lock takes no callback: await the lock, do the work, and call its release() in a finally block'
+      : otherwise(value, owner);
+
 export const clientSignatures = {
   get: { key: string, options: optionalOptions<GetOptions>(get) },
   list: listing,
@@ -132,7 +141,11 @@ export const clientSignatures = {
     keys: oneOrAlternatives('a pattern, or { anyOf }'),
     options: optionalOptions<AwaitManyOptions>({ ...awaiting, atLeast: optionalNumber }),
   },
-  lock: { key: string, options: optionalOptions<LockOptions>({ ...request, ttlMs: optionalNumber }) },
+  lock: {
+    key: string,
+    options: noCallback(lockOptions),
+    callback: noCallback(anything),
+  },
   register: {
     key: string,
     value: anything,

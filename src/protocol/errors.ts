@@ -25,6 +25,7 @@ export const errorDefinitions = {
   SEALED: define('The value was sealed for other readers, or has been tampered with.'),
   ALREADY_SETTLED: define('This generation of the future already has a different value or rejection.'),
   PRECONDITION_FAILED: define('A condition on the revision, generation or absence did not hold.'),
+  LOCK_HELD: define('Another caller holds the lock, and this call does not wait for it.', true),
   FUTURE_REJECTED: define(
     'The awaited future was rejected by its producer, its deadline, or the loss of its producer.',
   ),

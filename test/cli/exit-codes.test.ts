@@ -22,6 +22,7 @@ const expected: Record<ErrorCode, number> = {
   QUEUE_FULL: 6,
   ALREADY_SETTLED: 7,
   PRECONDITION_FAILED: 7,
+  LOCK_HELD: 7,
   ACCESS_REFUSED: 7,
   DRAIN_REFUSED: 7,
   RATE_LIMITED: 6,

@@ -77,7 +77,7 @@ const calls = {
     listAll: [['*', listing]],
     await: [['k', awaiting], [['k', 'l']], [{ anyOf: ['k', ['l', 'm']] }]],
     awaitMany: [['*', { ...awaiting, atLeast: 1 }], [{ anyOf: ['k', ['l']] }]],
-    lock: [['k', { ...request, ttlMs: 500 }]],
+    lock: [['k', { ...request, ttlMs: 500, value: 'v' }]],
     register: [['k', 'v', { ...request, ttlMs: 500, contentType: 'a/b', sensitive: true, onError: nothing }]],
     claim: [['k', { ...request, as: 'me', ttlMs: 500 }]],
     announceWait: [
@@ -381,7 +381,40 @@ test('collections, nulls and truthy flags that work without types are accepted',
   expect((await onClient('close', 'SIGTERM')).outcome.state).toBe('fulfilled');
 });
 
-test('so are null for options, false for a signal, and the extra arguments of an array callback', async () => {
+test('a null signal drops no option that is inherited or a getter, nor the message of an error', async () => {
+  class Options {
+    readonly signal = null;
+    readonly #isFirst = true;
+    get ifAbsent(): boolean {
+      return this.#isFirst;
+    }
+  }
+  const inheriting: unknown = Object.freeze(
+    Object.assign(Object.create({ ifAbsent: true }), { signal: null }),
+  );
+  for (const options of [new Options(), inheriting])
+    expect((await onClient('resolve', 'k', 'v', options)).operations).toMatchObject([
+      { preconditions: { ifAbsent: true } },
+    ]);
+  // As `child_process` throws it.
+  const error = Object.assign(new Error('make failed'), { signal: null });
+  expect((await onClient('reject', 'k', error)).operations).toMatchObject([
+    { rejection: { message: 'make failed' } },
+  ]);
+});
+
+test('lock refuses a callback, with advice', async () => {
+  for (const rest of [[nothing], [{}, nothing], [undefined, nothing]]) {
+    const { outcome, requests } = await onClient('lock', 'k', ...rest);
+    expect(outcome.error).toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringContaining('release()'),
+    });
+    expect(requests).toEqual([]);
+  }
+});
+
+test('null for options, false for a signal, and the extra arguments of an array callback are accepted', async () => {
   for (const options of [null, { signal: false }])
     expect((await onClient('delete', 'k', options)).operations).toMatchObject([{ key: 'k' }]);
   const deleteOperation = library.deleteOperation as (key: string, ...rest: unknown[]) => unknown;

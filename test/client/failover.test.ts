@@ -7,6 +7,7 @@ import type { Server } from './support/world.ts';
 const serve: Server['handle'] = ({ body }) => {
   if (body.kind === 'open_session') return { kind: 'session_opened' };
   if (body.kind === 'get') return { kind: 'got', revision: 1, future: undefined };
+  if (body.kind === 'cancel') return { kind: 'cancelled' };
   return body.kind === 'write' ? written(1) : undefined;
 };
 const sendAway: Server['handle'] = (_request, connection) => {
@@ -308,9 +309,13 @@ describe('no false alarms', () => {
   );
 
   // Promise: idempotent-retries
-  test.each(['process', 'machine'])(
-    'the first write after a pause of its %s succeeds, although connection and session have ended',
-    async (paused) => {
+  test.each([
+    ['process', 'reset'],
+    ['machine', 'reset'],
+    ['process', 'silence'],
+  ])(
+    'the first write after a pause of its %s succeeds, although connection and session have ended with a %s',
+    async (paused, end) => {
       const { world, client, servers, a } = cluster();
       let wallAheadMs = 0;
       Object.assign(world, { wallMs: () => world.now() + wallAheadMs });
@@ -329,9 +334,35 @@ describe('no false alarms', () => {
       connection.showLife();
       const write = watch(client.resolve('k', 'x'));
       await world.settle();
-      connection.break();
+      if (end === 'reset') connection.break();
       await world.advance(1_000);
       expect(write.state).toBe('fulfilled');
+    },
+  );
+
+  test.each([
+    [60_000, 40_000],
+    [6_000, 20_000],
+  ])(
+    'with a grace of %i ms, a program that is busy for %i ms at a time keeps its connection',
+    async (sessionGraceMs, stepMs) => {
+      const { world, client, a } = cluster(undefined, { sessionGraceMs });
+      watch(client.resolve('first', 'x'));
+      await world.advance(1_000);
+      const { connection } = a;
+      // Each answer is read only after the next step.
+      a.handle = ignore;
+      let answered = connection.requests.length;
+      for (let step = 1; step <= 4; step += 1) {
+        world.pause(stepMs);
+        watch(client.resolve('progress', `step ${step}`));
+        for (const request of connection.requests.slice(answered))
+          connection.answer(request.id, serve(request, connection) ?? { kind: 'clock', clusterTimeMs: 0 });
+        answered = connection.requests.length;
+        await world.settle();
+        expect(connection.of('write')).toHaveLength(stepMs < sessionGraceMs ? 1 + step : step);
+      }
+      expect(connection.open).toBe(true);
     },
   );
 
@@ -339,7 +370,7 @@ describe('no false alarms', () => {
     const { world, client } = cluster();
     watch(client.resolve('first', 'x'));
     await world.advance(1_000);
-    world.pause(40_000);
+    world.pause(70_000);
     await world.advance(10_000);
     const write = watch(client.resolve('k', 'x'));
     await world.settle();

@@ -2,6 +2,7 @@
 import process from 'node:process';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { textOf, type Client, type Lock, type LockOptions } from '../../src/client/index.ts';
+import { limits } from '../../src/protocol/index.ts';
 import { Site } from '../relay/support/site.ts';
 import { agentRealm, documentOf, nameOf, withSnapshots } from '../simulation/agent-policies.ts';
 import { saveSnapshot } from '../simulation/fleet/restore.ts';
@@ -11,7 +12,7 @@ import { inOwnTurn } from '../simulation/microtasks.ts';
 import { pause, startProgram, type Program } from '../simulation/programs.ts';
 import { World } from '../simulation/world.ts';
 import { makeCa } from '../support/certificates.ts';
-import { watch } from './support/world.ts';
+import { failed, watch, World as MockWorld, written } from './support/world.ts';
 
 const key = 'locks/job';
 const ttlMs = 10_000;
@@ -99,9 +100,69 @@ describe('a lock', () => {
     'excludes claims, even by its holder’s name',
     staged(async (stage) => {
       const { client, agent } = stage.start(1);
-      await client.lock(key);
-      for (const options of [{}, { as: nameOf(agent) }])
-        expect((await client.claim(key, options)).won).toBe(false);
+      for (const lockOptions of [{}, { value: nameOf(agent) }]) {
+        const lock = await client.lock(key, lockOptions);
+        for (const options of [{}, { as: nameOf(agent) }])
+          expect((await client.claim(key, options)).won).toBe(false);
+        await lock.release();
+      }
+    }),
+  );
+
+  test(
+    'shows its value to others, and excludes callers with the same one',
+    staged(async (stage) => {
+      const [one, other] = [stage.start(1).client, stage.start(1).client];
+      const lock = await one.lock(key, { value: { json: 'db1:5432' } });
+      const next = watch(other.lock(key, { value: { json: 'db1:5432' } }));
+      await expect(one.lock(key, { value: { json: 'db1:5432' }, timeoutMs: 0 })).rejects.toMatchObject({
+        code: 'LOCK_HELD',
+      });
+      await stage.sleep(2 * ttlMs);
+      expect([await valueOf(stage.admin), next.state, lock.signal.aborted]).toEqual([
+        '"db1:5432"',
+        'pending',
+        false,
+      ]);
+      await lock.release();
+      await stage.sleep(200);
+      expect(next.state).toBe('fulfilled');
+    }),
+  );
+
+  test(
+    'can be tried, and only a holder makes that fail with LOCK_HELD',
+    staged(async (stage) => {
+      const [{ client }, other] = [stage.start(1), stage.start(2)];
+      const codeOf = (caller: Client) =>
+        caller.lock(key, { timeoutMs: 0 }).catch(({ code }: { code: string }) => code);
+      const lock = await client.lock(key, { timeoutMs: 0 });
+      const waiting = client.lock(key);
+      const { nowMs } = stage.world.time;
+      expect([await codeOf(client), await codeOf(other.client)]).toEqual(['LOCK_HELD', 'LOCK_HELD']);
+      expect(stage.world.time.nowMs - nowMs).toBeLessThan(1000);
+      await lock.release();
+      void (await waiting).release();
+      await (await client.lock(key, { timeoutMs: 0 })).release();
+      stage.cutOff(other);
+      expect([await codeOf(other.client), await codeOf(stage.start(2).client)]).toEqual([
+        'TIMED_OUT',
+        'UNAVAILABLE',
+      ]);
+    }),
+  );
+
+  test(
+    'fences writes to the store, and is still handed over at once',
+    staged(async (stage) => {
+      const { client } = stage.start(1);
+      const { generation, release } = await client.lock(key);
+      const write = () =>
+        client.batch((batch) => batch.touch(key, ttlMs, { ifGeneration: generation }).resolve('data', 'x'));
+      await write();
+      await release();
+      await stage.start(2).client.lock(key, { timeoutMs: 0 });
+      await expect(write()).rejects.toMatchObject({ code: 'PRECONDITION_FAILED' });
     }),
   );
 
@@ -285,6 +346,64 @@ describe('a registration', () => {
     }),
   );
 
+  test(
+    'is replaced by the next one of its client, without a gap',
+    staged(async (stage) => {
+      const { client } = stage.start(1);
+      const onError = vi.fn<(error: Error) => void>();
+      const first = await client.register(key, 'up', { onError });
+      const seen: string[] = [];
+      const follow = async (): Promise<void> => {
+        for await (const event of stage.admin.subscribe(key)) {
+          const text =
+            event.kind === 'future' && event.future.state === 'resolved' ? textOf(event.future) : 'gone';
+          if (event.kind !== 'caught_up' && text !== seen.at(-1)) seen.push(text);
+        }
+      };
+      void follow();
+      await stage.sleep(ttlMs / 2);
+      const second = await client.register(key, 'draining', { onError });
+      await stage.sleep(ttlMs);
+      await first.release();
+      await expect(client.register(key, new Uint8Array(1024 * 1024 + 1))).rejects.toMatchObject({
+        code: 'VALUE_TOO_LARGE',
+      });
+      await stage.sleep(2 * ttlMs);
+      const later = Promise.all(['down', 'stopped'].map((value) => client.register(key, value, { onError })));
+      await second.release();
+      const [, last] = await later;
+      await stage.sleep(2 * ttlMs);
+      await last?.release();
+      await stage.sleep(ttlMs);
+      expect(seen.filter((text) => text !== 'down')).toEqual(['up', 'draining', 'stopped', 'gone']);
+      expect(onError).not.toHaveBeenCalled();
+    }),
+  );
+
+  test(
+    'stays if the call that would replace it times out',
+    staged(async (stage) => {
+      const { client } = stage.start(1);
+      await client.register(key, 'up', { onError: () => undefined });
+      let timeouts = 0;
+      // Some of these end while their write is on the way.
+      for (
+        let timeoutMs = 1;
+        await client.register(key, 'draining', { timeoutMs }).then(
+          () => false,
+          () => true,
+        );
+        timeoutMs += 2
+      ) {
+        timeouts += 1;
+        await stage.sleep(200);
+        expect(await valueOf(stage.admin)).toBe('up');
+      }
+      expect(timeouts).toBeGreaterThan(1);
+      expect((await stage.admin.get(key))?.generation).toBeGreaterThan(2);
+    }),
+  );
+
   test.each(['web1', 'web2'])('leaves a successor’s value %s alone at its release', (value) =>
     staged(async (stage) => {
       const first = await stage.start(1).client.register(key, 'web1');
@@ -355,6 +474,101 @@ describe('a registration', () => {
   );
 });
 
+describe('a program’s own writes', () => {
+  const writeAll = (client: Client, count: number, bytes: number) =>
+    Promise.all(
+      Array.from({ length: count }, (_, at) =>
+        client.resolve('data', String(at).padEnd(bytes), { supersede: true }),
+      ),
+    );
+
+  // Promise: locks
+  test(
+    'cost it neither a lock nor a registration, and are applied once and in order',
+    staged(async (stage) => {
+      const { client, agent } = stage.start(1);
+      stage.world.agentNetwork.bytesPerSecond.set(agent, 100_000);
+      const lock = await client.lock(key);
+      await client.register('entry', 'web1');
+      const results = await writeAll(client, 100, 20_000);
+      expect(results.map(({ generation }) => generation)).toEqual(results.map((_, at) => at + 1));
+      expect(lock.signal.reason).toBeUndefined();
+      expect(await client.get('entry')).toMatchObject({ state: 'resolved', generation: 1 });
+    }),
+  );
+
+  test(
+    'take effect before a later registration or release',
+    staged(async (stage) => {
+      const { client } = stage.start(1);
+      const lock = await client.lock(key);
+      for (const act of [() => client.register('entry', 'ready'), () => lock.release()]) {
+        const writes = watch(writeAll(client, 20, 20_000));
+        await act();
+        await stage.sleep(0);
+        expect(writes.state).toBe('fulfilled');
+      }
+    }),
+  );
+
+  test(
+    'are paced only while it holds a lock, and then still fill a distant link',
+    staged(async (stage) => {
+      const { client } = stage.start(1);
+      const latencyMs = 100;
+      stage.world.agentNetwork.conditions.latencyMs = latencyMs;
+      const roundTrips = async (): Promise<number> => {
+        const { nowMs } = stage.world.time;
+        await writeAll(client, 100, 10_000);
+        return (stage.world.time.nowMs - nowMs) / (2 * latencyMs);
+      };
+      await roundTrips();
+      const free = await roundTrips();
+      const lock = await client.lock(key);
+      expect(await roundTrips()).toBeLessThan(free + 4);
+      await lock.release();
+      expect(await roundTrips()).toBeLessThan(free + 1);
+    }),
+  );
+
+  /** A holder whose server refuses the writes to some keys for now. */
+  async function rateLimited(
+    count: number,
+    isRefused: (key: string, nowMs: number) => boolean,
+  ): Promise<void> {
+    const world = new MockWorld();
+    const startMs = world.now();
+    world.server('wss://a').handle = ({ body }) => {
+      if (body.kind !== 'write')
+        return { kind: body.kind === 'open_session' ? 'session_opened' : 'cancelled' };
+      const isLimited = isRefused(body.operations[0]?.key ?? '', world.now() - startMs);
+      return isLimited ? failed('RATE_LIMITED') : written(1, body.operations.length);
+    };
+    world.random = () => 0.5;
+    const client = world.client({ endpoints: ['wss://a'] });
+    const lock = watch(client.lock(key, { timeoutMs: 0, ttlMs: 2000 }));
+    await world.settle();
+    const writes = watch(
+      Promise.all(Array.from({ length: count }, (_, at) => client.resolve(`data/${at}`, 'x'))),
+    );
+    await world.advance(20_000);
+    expect([writes.state, lock.value?.signal.aborted]).toEqual(['fulfilled', false]);
+  }
+
+  test('do not use up the rate limit that renewals need', async () => {
+    let [tokens, atMs] = [5, 0];
+    await rateLimited(60, (_, nowMs) => {
+      [tokens, atMs] = [Math.min(5, tokens + (nowMs - atMs) / 100), nowMs];
+      if (tokens < 1) return true;
+      tokens -= 1;
+      return false;
+    });
+  });
+
+  test('leave sequence numbers for renewals while the oldest write is refused, and then all finish', () =>
+    rateLimited(limits.rememberedAnswersMax + 10, (refused, nowMs) => refused === 'data/0' && nowMs < 6000));
+});
+
 test(
   'close releases locks and registrations',
   staged(async (stage) => {
@@ -378,9 +592,13 @@ test(
     for (const verb of ['subscribe', 'resolve', 'touch', 'delete']) {
       await stage.deny(program, verb);
       await stage.sleep(500);
-      await expect(client.lock(key)).rejects.toThrow(`may not ${verb}`);
+      await expect(client.lock(key)).rejects.toThrow(
+        new RegExp(`may not ${verb}.*subscribe, resolve, touch and delete`),
+      );
       if (verb === 'resolve' || verb === 'delete')
-        await expect(client.register('a', 'b')).rejects.toThrow(`may not ${verb}`);
+        await expect(client.register('a', 'b')).rejects.toThrow(
+          new RegExp(`may not ${verb}.*resolve and delete`),
+        );
     }
     expect(await stage.admin.get('a')).toBeUndefined();
   }),

@@ -51,6 +51,7 @@ export const exitsByCode: Readonly<Record<ErrorCode, ErrorExit>> = {
   SEALED: exitWith(exitCodes.notPermitted),
   ALREADY_SETTLED: exitWith(exitCodes.conflict, 'to replace its value, add --supersede'),
   PRECONDITION_FAILED: exitWith(exitCodes.conflict),
+  LOCK_HELD: exitWith(exitCodes.conflict),
   FUTURE_REJECTED: exitWith(exitCodes.rejected),
   CIRCULAR_WAIT: exitWith(exitCodes.rejected, 'change one of the dependencies, or correct the key'),
   SESSION_EXPIRED: exitWith(exitCodes.other, 'run the command again'),

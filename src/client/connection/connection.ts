@@ -158,8 +158,8 @@ export class Connection {
     this.#silence.limitPatience(limitMs, until);
   }
 
-  get isAfterPause(): boolean {
-    return this.#silence.isAfterPause;
+  takePause(): boolean {
+    return this.#silence.takePause();
   }
 
   requestsSent(): void {

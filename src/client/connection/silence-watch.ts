@@ -74,13 +74,18 @@ export class SilenceWatch {
     this.#owner = owner;
     // A session must reach another server within its grace period.
     this.#idleQuietMs = Math.min(idleQuietMs, Math.max(busyQuietMs, sessionGraceMs / 4));
-    this.#longPauseMs = Math.max(pauseMsMin, sessionGraceMs / 2);
+    // A pause shows as a late timer, and may have started that much earlier.
+    this.#longPauseMs = Math.max(pauseMsMin, sessionGraceMs - this.#idleQuietMs);
   }
 
-  /** Whether this process has just paused for so long that the connection, and then the session, may have ended unnoticed. */
-  get isAfterPause(): boolean {
+  /** Whether this process has just paused for so long that the connection, and then the session, may have ended unnoticed. True once per pause. */
+  takePause(): boolean {
     const watched = this.#watched;
-    return watched !== undefined && (watched.pausedAtMs !== undefined || this.#hasOverslept(watched));
+    if (watched === undefined) return false;
+    if (this.#hasOverslept(watched)) this.#arm(watched);
+    const wasPaused = watched.pausedAtMs !== undefined;
+    watched.pausedAtMs = undefined;
+    return wasPaused;
   }
 
   get isSuspected(): boolean {

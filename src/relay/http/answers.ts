@@ -21,6 +21,7 @@ export const statusOf: Readonly<Record<ErrorCode, number>> = {
   SEALED: 403,
   ALREADY_SETTLED: 409,
   PRECONDITION_FAILED: 409,
+  LOCK_HELD: 409,
   FUTURE_REJECTED: 424,
   CIRCULAR_WAIT: 424,
   SESSION_EXPIRED: 503,

@@ -20,6 +20,21 @@ const faults: readonly Mutation[] = [
     quick: true,
   },
   {
+    name: 'equal-values-share-a-lock',
+    rule: 'Callers that pass the same value exclude each other.',
+    file: 'client/locks.ts',
+    find: 'markedAsLock(given.contentType, id)',
+    replace: "markedAsLock(given.contentType, '')",
+  },
+  {
+    name: 'renewals-wait-behind-writes',
+    rule: "A holder's own writes do not cost it the lock.",
+    file: 'client/write-window.ts',
+    find: 'this.#unansweredBytes >= this.#windowBytes',
+    replace: 'this.#unansweredBytes >= Infinity',
+    needs: ['flood'],
+  },
+  {
     name: 'lock-ignores-a-restore',
     rule: 'A restored cluster hands out no lock that a holder of the old cluster may still have.',
     file: 'client/locks.ts',
@@ -41,9 +56,8 @@ const faults: readonly Mutation[] = [
     name: 'renewals-end-at-a-failure',
     rule: 'A registration is written again after an outage.',
     file: 'client/renewed-keys.ts',
-    find: 'if (!this.signal.aborted) onOutcome(outcome);',
-    replace:
-      'if (outcome instanceof Error) timers.clear(renewal);\nif (!this.signal.aborted) onOutcome(outcome);',
+    find: 'if (!signal.aborted) onOutcome(outcome);',
+    replace: 'if (outcome instanceof Error) timers.clear(renewal);\nif (!signal.aborted) onOutcome(outcome);',
     needs: ['all servers down'],
     likelySeed: 5,
   },

@@ -21,7 +21,7 @@ const faults: readonly Mutation[] = [
     name: 'write-overtakes-subscription',
     rule: "A subscription with from: 'new' delivers its client's next write.",
     file: 'client/outbox.ts',
-    find: 'if (this.barriers.holds(pending)) return bytesLeft;',
+    find: ' || this.barriers.holds(pending)',
     replace: '',
   },
   {
