@@ -15,11 +15,13 @@ const faults = [
   'time jump',
 ] as const;
 
-export type LockFault = (typeof faults)[number] | 'restore';
+export type LockFault = (typeof faults)[number] | 'restore' | 'flood';
 
 export interface LocksPlan {
   readonly faults: readonly LockFault[];
   readonly ttlMs: number;
+  /** Holders write in bulk during all faults, and not only in a `flood`. */
+  readonly areHoldersBusy: boolean;
 }
 
 /** The cluster is that of the readers: three servers with accurate clocks. */
@@ -28,5 +30,7 @@ export const drawLocksPlan = (seed: number): Plan => {
   const random = new Random(seed, 'locks');
   const drawn = random.shuffled(faults).slice(0, 4);
   const ttlMs = random.pick([2000, 4000, 10_000]);
-  return { ...cluster, locks: { faults: random.chance(0.6) ? [...drawn, 'restore'] : drawn, ttlMs } };
+  const ending = random.chance(0.6) ? (['restore'] as const) : [];
+  const areHoldersBusy = random.chance(0.5);
+  return { ...cluster, locks: { faults: [...drawn, 'flood', ...ending], ttlMs, areHoldersBusy } };
 };

@@ -6,6 +6,7 @@ import type { Machine } from '../machine.ts';
 import { hold, pause, startProgram, surely, type Program } from '../programs.ts';
 import type { Random } from '../random.ts';
 import type { World } from '../world.ts';
+import { writeInBulk } from './bulk.ts';
 import type { LockFault, LocksPlan } from './plan.ts';
 import { Workers, type Worker } from './workers.ts';
 
@@ -21,12 +22,12 @@ class LockFaults {
   readonly #workers: Workers;
   readonly #operator: Program;
 
-  constructor(world: World, ttlMs: number) {
+  constructor(world: World, plan: LocksPlan) {
     const { programs } = world;
     this.#world = world;
-    this.#ttlMs = ttlMs;
+    this.#ttlMs = plan.ttlMs;
     this.#random = programs.random('locks/faults');
-    this.#workers = new Workers(world, ttlMs);
+    this.#workers = new Workers(world, plan);
     const random = programs.random('locks/operator');
     this.#operator = startProgram(programs, 'operator', 0, { random, sessionGraceMs: 60_000 });
   }
@@ -50,6 +51,7 @@ class LockFaults {
     const { time, peers, machines } = world;
     const workers = this.#workers;
     if (fault === 'restore') return this.#restore();
+    if (fault === 'flood') return this.#flood();
     const holder = await this.#findHolder();
     const leader = machines.find(({ id }) => id === world.leader) ?? this.#random.pick(machines);
     const forMs = this.#random.whole(this.#ttlMs / 2, 2 * this.#ttlMs);
@@ -93,6 +95,24 @@ class LockFaults {
     await this.#sleep(this.#random.whole(0, this.#ttlMs / 2));
     await this.#expect('locks are won', 'nobody holds the lock', () => this.#workers.holder !== undefined);
     return this.#workers.holder ?? assert.fail();
+  }
+
+  /** The holder makes more writes at once than its link carries in a TTL. That is no reason to lose anything. */
+  async #flood(): Promise<void> {
+    const [world, workers] = [this.#world, this.#workers];
+    workers.areClinging = true;
+    await this.#expect('locks are won', 'nobody holds the lock', () => workers.holder !== undefined);
+    const holder = workers.holder ?? assert.fail();
+    const registration = () => this.#ask(({ client }) => client.get(`services/${holder.life.name}`));
+    const [{ losses }, before] = [workers, await registration()];
+    workers.narrowLink(holder);
+    await writeInBulk(world, holder, 'data/flood', 1.5 * this.#ttlMs, new AbortController().signal);
+    const after = await registration();
+    if (workers.losses > losses || after?.state !== 'resolved' || after.generation !== before?.generation)
+      world.fail(
+        'renewals go first',
+        `${holder.life.name} has lost its lock or registration to its own writes`,
+      );
   }
 
   async #elect(leader: Machine): Promise<void> {
@@ -203,12 +223,12 @@ class LockFaults {
   }
 }
 
-export const runLocks = (world: World, { faults, ttlMs }: LocksPlan): void => {
+export const runLocks = (world: World, plan: LocksPlan): void => {
   const run = { isDone: false };
   hold(
     world.programs,
     'locks',
-    new LockFaults(world, ttlMs).playAll(faults).then(() => (run.isDone = true)),
+    new LockFaults(world, plan).playAll(plan.faults).then(() => (run.isDone = true)),
   );
   while (!run.isDone && world.runUntil(world.time.nowMs + 200))
     if (world.time.nowMs > 900_000) world.fail('every request ends', 'the run with locks has not finished');

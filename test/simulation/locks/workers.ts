@@ -4,6 +4,8 @@ import { textOf } from '../machine.ts';
 import { hold, pause, startProgram, type Program } from '../programs.ts';
 import type { Random } from '../random.ts';
 import type { World } from '../world.ts';
+import { linkBytesPerSecond, writeInBulk } from './bulk.ts';
+import type { LocksPlan } from './plan.ts';
 
 const key = 'locks/job';
 
@@ -30,12 +32,17 @@ export class Workers {
   areClinging = false;
   readonly #world: World;
   readonly #ttlMs: number;
+  readonly #areHoldersBusy: boolean;
   readonly #random: Random;
+  /** For the callers' options. */
+  readonly #styles: Random;
   #tenures: Tenure[] = [];
   #generation = 0;
 
-  constructor(world: World, ttlMs: number) {
+  constructor(world: World, { ttlMs, areHoldersBusy }: LocksPlan) {
     this.#world = world;
+    this.#areHoldersBusy = areHoldersBusy;
+    this.#styles = world.programs.random('locks/styles');
     this.#ttlMs = ttlMs;
     this.#random = world.programs.random('locks/workers');
   }
@@ -49,6 +56,10 @@ export class Workers {
     for (const tenure of this.#tenures) tenure.isExcused = true;
   }
 
+  narrowLink({ agent }: Worker): void {
+    this.#world.agentNetwork.bytesPerSecond.set(agent, linkBytesPerSecond);
+  }
+
   /** Programs with one `number` share a certificate. Each has two callers, which share its client. */
   start(number: number): void {
     const { programs } = this.#world;
@@ -57,12 +68,13 @@ export class Workers {
     const program = startProgram(programs, name, number, { random: programs.random(name), sessionGraceMs });
     const worker = { ...program, number, address: `${name}:80` };
     this.all.push(worker);
+    if (this.#areHoldersBusy) this.narrowLink(worker);
     const onError = (error: Error): void => this.#world.fail('registrations', textOf(error));
-    const registered = program.client.register(`services/${name}`, worker.address, {
-      ttlMs: this.#ttlMs,
-      onError,
-    });
-    for (const work of [registered, this.#compete(worker), this.#compete(worker)])
+    const register = (value: string) =>
+      program.client.register(`services/${name}`, value, { ttlMs: this.#ttlMs, onError });
+    const values = this.#styles.chance(0.5) ? ['starting', worker.address] : [worker.address];
+    const registered = Promise.all(values.map(register));
+    for (const work of [registered, this.#compete(worker, 1), this.#compete(worker, 2)])
       hold(
         programs,
         'locks',
@@ -70,30 +82,46 @@ export class Workers {
       );
   }
 
-  async #compete(worker: Worker): Promise<void> {
+  async #compete(worker: Worker, caller: number): Promise<void> {
     const sleep = (ms: number): Promise<void> => pause(this.#world.time, worker.life, ms);
     for (;;) {
       const lock = await this.#lock(worker.client);
       if (lock !== undefined) {
         const tenure = { worker, lock, signal: lock.signal, isExcused: false };
         this.#won(tenure);
-        await sleep(this.#random.whole(0, this.#ttlMs / 2));
-        while (this.areClinging && !tenure.signal.aborted) await sleep(100);
+        const work = (ms: number): Promise<void> =>
+          this.#areHoldersBusy
+            ? writeInBulk(this.#world, worker, `data/${worker.life.name}/${caller}`, ms, tenure.signal)
+            : sleep(ms);
+        await work(this.#random.whole(0, this.#ttlMs / 2));
+        while (this.areClinging && !tenure.signal.aborted)
+          await work(this.#areHoldersBusy ? this.#ttlMs : 100);
         await lock.release();
       }
       await sleep(this.#random.whole(0, 500));
     }
   }
 
-  /** Some calls give up, so that their writes are left in flight. */
+  /** Some calls give up, so that their writes are left in flight. Some make one attempt, and some pass the same value. */
   async #lock(client: Client): Promise<Lock | undefined> {
-    const timeoutMs = this.#random.chance(0.3) ? this.#random.pick([10, 30, 100, 3000]) : undefined;
+    const waitMs = this.#random.chance(0.3) ? this.#random.pick([10, 30, 100, 3000]) : undefined;
+    const timeoutMs = this.#styles.chance(0.2) ? 0 : waitMs;
+    const value = this.#styles.chance(0.5) && { value: 'leader:80' };
     try {
-      return await client.lock(key, { ttlMs: this.#ttlMs, ...(timeoutMs !== undefined && { timeoutMs }) });
+      return await client.lock(key, {
+        ttlMs: this.#ttlMs,
+        ...value,
+        ...(timeoutMs !== undefined && { timeoutMs }),
+      });
     } catch (error) {
-      const isLate = error instanceof FuturestoreError && ['TIMED_OUT', 'UNAVAILABLE'].includes(error.code);
-      if (!isLate || timeoutMs === undefined) throw error;
-      this.#world.operations.add('lock: timed out');
+      const expected = [
+        'TIMED_OUT',
+        'UNAVAILABLE',
+        ...(timeoutMs === 0 ? ['LOCK_HELD', 'OUTCOME_UNKNOWN'] : []),
+      ];
+      if (!(error instanceof FuturestoreError) || !expected.includes(error.code) || timeoutMs === undefined)
+        throw error;
+      this.#world.operations.add(error.code === 'LOCK_HELD' ? 'lock: held' : 'lock: timed out');
       return undefined;
     }
   }
