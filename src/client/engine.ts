@@ -7,7 +7,7 @@
  * - `Outbox` queues requests for that link, and fills frames. A control is a request of the client itself, such as a cancel.
  * - `Session` makes writes idempotent. `SessionRecovery` opens it on each link, and it is then `attached`.
  *
- * `#pending` has every unsettled request, oldest first. Writes are sent and resent in this order, except that urgent ones go first.
+ * `#pending` has every unsettled request, oldest first. Writes get their sequence numbers in this order, except that urgent ones go first.
  */
 import { FuturestoreError, limits as protocolLimits, requestProblem } from '../protocol/index.ts';
 import type {
@@ -343,7 +343,8 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #useLink(link: Link): void {
     this.#link = link;
     for (const subscription of this.#subscriptions) this.resubscribe(subscription);
-    for (const pending of this.#pending) if (pending.phase === 'queued') this.#enqueue(pending);
+    this.#outbox.enqueueAll(this.#pending);
+    if (this.#pending.size > 0) this.#scheduleFlush();
   }
 
   #leaveLink(): void {

@@ -48,8 +48,10 @@ export class Outbox {
   /** Called with a request that can't be sent, and the reason. It must settle the request, which drops it from its queue. */
   readonly #refuse: (pending: Pending, error: FuturestoreError) => void;
   readonly #controls = new Queue<ControlRequest>();
+  /** Those of the last link, in the order of their sequence numbers. Not even an urgent write overtakes them. */
+  readonly #resentWrites = new Queue<Pending>();
   readonly #urgentWrites = new Queue<Pending>();
-  /** Those with a sequence number. Behind a write that waits for a number, they would wait for their own answers. */
+  /** Those that were refused for now. Behind a write that waits for a number, they would wait for their own answers. */
   readonly #repeatedWrites = new Queue<Pending>();
   readonly #writes = new Queue<Pending>();
   /** Urgent writes that are backing off. The others wait for them, or they would use up a rate limit again. */
@@ -92,10 +94,8 @@ export class Outbox {
   }
 
   get hasWrites(): boolean {
-    return (
-      (firstQueued(this.#writes) ?? firstQueued(this.#repeatedWrites) ?? firstQueued(this.#urgentWrites)) !==
-      undefined
-    );
+    const queues = [this.#writes, this.#resentWrites, this.#urgentWrites, this.#repeatedWrites];
+    return queues.some((queue) => firstQueued(queue) !== undefined);
   }
 
   /** The writes that were sent in the present session and have no answer yet, in the order of their sequence numbers. */
@@ -113,6 +113,18 @@ export class Outbox {
   enqueue(pending: Pending): void {
     if (pending.isUrgent) this.#refusedUrgent.delete(pending);
     this.#queueOf(pending).push(pending);
+  }
+
+  /** Queues the waiting requests for a new link. */
+  enqueueAll(requests: Iterable<Pending>): void {
+    for (const write of this.#unansweredWrites.values()) {
+      if (write.phase !== 'queued') continue;
+      // Refused writes have left the window, so there can be too many for a renewal to wait for.
+      if (this.window.isLimited && !write.answerLost) this.enqueue(write);
+      else this.#resentWrites.push(write);
+    }
+    for (const pending of requests)
+      if (pending.phase === 'queued' && pending.sequence === 0) this.enqueue(pending);
   }
 
   /** Queues a control request, and returns its id. */
@@ -145,7 +157,9 @@ export class Outbox {
   clear(): void {
     this.#welcome = undefined;
     this.#controls.clear();
+    this.#resentWrites.clear();
     this.#urgentWrites.clear();
+    this.#refusedUrgent.clear();
     this.#repeatedWrites.clear();
     this.#writes.clear();
     this.window.clear();
@@ -224,7 +238,9 @@ export class Outbox {
   }
 
   #fillWrites(requests: Request[], bytes: number, nowMs: number): number {
-    let bytesLeft = this.#fill(this.#urgentWrites, requests, bytes, nowMs);
+    let bytesLeft = this.#fill(this.#resentWrites, requests, bytes, nowMs);
+    if (firstQueued(this.#resentWrites) !== undefined) return bytesLeft;
+    bytesLeft = this.#fill(this.#urgentWrites, requests, bytesLeft, nowMs);
     if (this.#refusedUrgent.size > 0) return bytesLeft;
     bytesLeft = this.#fill(this.#repeatedWrites, requests, bytesLeft, nowMs);
     if (firstQueued(this.#repeatedWrites) !== undefined) return bytesLeft;
@@ -251,7 +267,8 @@ export class Outbox {
       if (isAwait && this.#awaitsInFlight >= awaitsMax) return bytesLeft;
       if (pending.content.kind === 'write') {
         if (this.probes.holds(pending)) return bytesLeft;
-        if (!pending.isUrgent && (this.window.isFull || this.barriers.holds(pending))) return bytesLeft;
+        const mayWait = !pending.isUrgent && queue !== this.#resentWrites;
+        if (mayWait && (this.window.isFull || this.barriers.holds(pending))) return bytesLeft;
         const hasSequence = this.#tryAssignSequence(pending);
         if (!hasSequence) return bytesLeft;
       }

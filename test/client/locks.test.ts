@@ -498,6 +498,22 @@ describe('a program’s own writes', () => {
   );
 
   test(
+    'keep their order with renewals across a lost connection',
+    staged(async (stage) => {
+      const { client, agent } = stage.start(1);
+      stage.world.agentNetwork.bytesPerSecond.set(agent, 50_000);
+      const lock = await client.lock(key);
+      const writes = writeAll(client, 40, 10_000);
+      // The first renewal is on its way, behind some of the writes.
+      await stage.sleep(ttlMs / 4 + 100);
+      stage.world.agentNetwork.reset((one) => one === agent);
+      const results = await writes;
+      expect(results.map(({ generation }) => generation)).toEqual(results.map((_, at) => at + 1));
+      expect(lock.signal.reason).toBeUndefined();
+    }),
+  );
+
+  test(
     'take effect before a later registration or release',
     staged(async (stage) => {
       const { client } = stage.start(1);
