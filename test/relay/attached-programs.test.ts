@@ -132,6 +132,13 @@ test('task run --params takes JSON, a file or standard input', async () => {
   );
 });
 
+test('a task gets the parameter that --sensitive names', async () => {
+  await withSettings({ take: ['script', 'task'] });
+  write(operator.local('modules/shop/tasks/init.sh'), 'echo "got ${#PT_word}"');
+  const line = ['task', 'run', 'shop', 'word=hunter2', '--sensitive', 'word', '--nodes', 'web1'];
+  expect((await operator.run(line)).stdout).toContain('got 7');
+});
+
 describe('a shell line', () => {
   test('gets its files first, and input that is written late and never ends; only its label is stored', async () => {
     write(operator.local('spool/task'), 'echo ready >&2; read answer; echo "$answer $1"; sleep 5 &', 0o755);
