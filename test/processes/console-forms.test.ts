@@ -2,7 +2,12 @@
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect, loadProfile } from '../../src/client/index.ts';
-import { listPlanRuns, listTurns, withdrawPlan } from '../../src/orchestration/operations/index.ts';
+import {
+  listPlanRuns,
+  startPublished,
+  listTurns,
+  withdrawPlan,
+} from '../../src/orchestration/operations/index.ts';
 import { turnAtWorkKey, turnGrantedKey } from '../../src/protocol/keys/index.ts';
 import { Rig, rigRoles } from '../console/support/rig.ts';
 import { faultsOf } from '../support/accessibility.ts';
@@ -46,7 +51,7 @@ describe.skipIf(chromiumFile === undefined)('the forms', () => {
   };
 
   beforeAll(async () => {
-    const start = ['paste', 'replaced', 'raced', 'grown', 'retried', 'left'];
+    const start = ['paste', 'replaced', 'raced', 'grown', 'retried', 'left', 'drained'];
     const roles = { ...rigRoles, operators: { view: true, turns: true, start } };
     rig = await Rig.start({ tls: true, files: 'dist/dashboard', settings: async () => ({ roles }) });
     await rig.node('web1');
@@ -138,6 +143,30 @@ describe.skipIf(chromiumFile === undefined)('the forms', () => {
     await shows('The targets have changed');
     await shows('Preview: 3 nodes');
     expect(await runsOf('grown')).toEqual([]);
+  });
+
+  test('warn of a half-way node before the start, and show a queued run as waiting', async () => {
+    const record = { version: '1', takes: ['apply'], variables: {}, start: '1' };
+    await rig.admin.resolve('nodes/silent1/relay', { json: record });
+    const db1 = await rig.node('db1');
+    db1.fails = 'disk full';
+    await openForm(
+      'drained',
+      'lockstep: true\nsteps: [{ name: db, targets: [db1, silent1], apply: shop, concurrency: 1 }]',
+    );
+    const failed = await startPublished(rig.adminContext(), { plan: 'drained' });
+    await expect.poll(() => runsOf('drained')).toMatchObject([{ outcome: 'failed' }]);
+    db1.fails = undefined;
+    await press('Start');
+    await shows(`run ${failed.run} of this plan has left db1 half-way`);
+    expect(await runsOf('drained')).toHaveLength(1);
+    await press('Start');
+    await page.waitForURL(/#\/plans\/drained\//);
+    const [first] = await runsOf('drained');
+    const second = await startPublished(rig.adminContext(), { plan: 'drained' });
+    await page.goto(`${rig.url}/#/plans/drained/${second.run}`);
+    await shows('Waits for');
+    await page.getByRole('link', { name: first?.run ?? '', exact: true }).waitFor();
   });
 
   test('keep entries after Back, and name those that a new login has discarded, without storing them', async () => {

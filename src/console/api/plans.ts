@@ -118,7 +118,11 @@ export const planEndpoints: readonly Endpoint[] = [
       path: '/plans/:plan/preview',
       summary: 'Show the nodes and steps that a run would have, without starting one',
       params,
-      body: { parameters, publishedAt },
+      body: {
+        parameters,
+        publishedAt,
+        noop: v.optional(described(v.boolean(), 'A dry run gets no warnings about other runs.')),
+      },
       returns: v.object({
         version: v.number(),
         nodes: texts,
@@ -131,7 +135,7 @@ export const planEndpoints: readonly Endpoint[] = [
     ({ person, params: { plan }, body }) =>
       previewPublished(
         person.context,
-        { plan, parameters: parametersIn(body.parameters) },
+        { plan, parameters: parametersIn(body.parameters), noop: body.noop },
         shownPublication(body.publishedAt),
       ),
   ),

@@ -143,16 +143,17 @@ const postForm = async (
   { plan, publishedAt }: PublishedPlan,
   { action, parameters, id, isRetry, seenWarnings, seenPreview }: Submission,
 ): Promise<ApiResult<Preview | { run: string }>> => {
-  const body = { parameters, publishedAt };
+  const body = { parameters, publishedAt, noop: action === 'noop' };
   // A preview finds invalid values first, so that a typo is not recorded as a denied request.
   const preview = await callApi<Preview>(`${pathOf(plan)}/preview`, { body });
+  // The preview of a retry would warn of the very run that the first attempt has started.
   const needsReview = preview.ok
-    ? preview.warnings?.some((text) => !seenWarnings.includes(text)) === true ||
+    ? (!isRetry && preview.warnings?.some((text) => !seenWarnings.includes(text)) === true) ||
       hasOtherTargets(seenPreview, preview.value)
     : preview.status === invalidValuesStatus || (preview.reason === 'plan_replaced' && !isRetry);
   if (action === 'preview' || needsReview) return preview;
   return callApi<{ run: string }>(`${pathOf(plan)}/runs`, {
-    body: { ...body, noop: action === 'noop' },
+    body,
     idempotencyKey: `${id} ${action}`,
   });
 };
