@@ -47,7 +47,6 @@ export {
   placeStepOf,
   placeWrite,
   readPlace,
-  type QueuePlace,
 } from './engine/queue-place.ts';
 export { LastRuns, type LeftHalfWay } from './engine/last-runs.ts';
 export { rolloutOfOrder, rolloutsOf } from './engine/rollouts.ts';

@@ -67,7 +67,7 @@ class StoredRun implements Contender {
     const ruling = queue.decide(this, this.facts, nowMs, (facts) => decide(facts, nowMs));
     return [
       ...(ruling?.decision.orders.map(({ key }) => key) ?? []),
-      ...(awaitedRunIn(ruling?.place) ?? []),
+      awaitedRunIn(ruling?.place) ?? '',
     ].join('');
   }
 

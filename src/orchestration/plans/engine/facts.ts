@@ -6,7 +6,6 @@ import type { Question } from '../approvals/questions.ts';
 import type { Order } from '../orders/order.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
 import type { OrderState } from './order-state.ts';
-import type { QueuePlace } from './queue-place.ts';
 import type { RerunWait } from './rerun-wait-record.ts';
 
 export interface RunFacts {
@@ -38,6 +37,26 @@ export interface RunFacts {
   readonly place?: QueuePlace | undefined;
   /** Set while the run waits for another. Viewers derive it from `place`, and the orchestrator from the other runs. */
   readonly hold?: Hold | undefined;
+}
+
+/** Stored by `queue-place.ts`. */
+export interface QueuePlace {
+  /**
+   * - `waiting`: for the run `waitsForRun`.
+   * - `going`: its wait is over.
+   * - `aside`: it only waits for an approval, and has left the queue.
+   * - `rejoined`: it is back, at the end of the queue.
+   * - `partly_waiting`: a leader without the queue has written the record.
+   */
+  readonly state: 'waiting' | 'going' | 'aside' | 'rejoined' | 'partly_waiting';
+  /** The revision at which the run started or last rejoined. Lower ranks go first. */
+  readonly rank: number;
+  /** How long its timeout has stood still, up to `sinceMs` if it is still waiting. */
+  readonly waitedMs: number;
+  readonly sinceMs?: number | undefined;
+  readonly waitsForRun?: string | undefined;
+  /** With `aside`: how many orders the run had. More show that a leader without the queue has let it continue. */
+  readonly orderCount?: number | undefined;
 }
 
 /** A waiting run starts no target, except those that are listed as free. */

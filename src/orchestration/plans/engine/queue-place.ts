@@ -11,26 +11,8 @@ import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
 import type { PlanRun } from '../plan.ts';
 import { encodeValidated, integerFromZero, readJson } from '../records/json.ts';
 import { recordContentType } from '../records/orders.ts';
+import type { QueuePlace } from './facts.ts';
 import { rolloutsOf } from './rollouts.ts';
-
-export interface QueuePlace {
-  /**
-   * - `waiting`: for the run `waitsForRun`.
-   * - `going`: its wait is over.
-   * - `aside`: it only waits for an approval, and has left the queue.
-   * - `rejoined`: it is back, at the end of the queue.
-   * - `partly_waiting`: a leader without the queue has written the record.
-   */
-  readonly state: 'waiting' | 'going' | 'aside' | 'rejoined' | 'partly_waiting';
-  /** The revision at which the run started or last rejoined. Lower ranks go first. */
-  readonly rank: number;
-  /** How long its timeout has stood still, up to `sinceMs` if it is still waiting. */
-  readonly waitedMs: number;
-  readonly sinceMs?: number | undefined;
-  readonly waitsForRun?: string | undefined;
-  /** With `aside`: how many orders the run had. More show that a leader without the queue has let it continue. */
-  readonly orderCount?: number | undefined;
-}
 
 /** A waiting run renews its record this often, and with it the deadline of its result. */
 export const placeRenewedEachMs = 3_600_000;

@@ -20,10 +20,10 @@ import { approvalBy } from '../approvals/tally.ts';
 import { callerKeyOf } from '../orders/caller-key.ts';
 import type { Plan, PlanResult, PlanRun, Step } from '../plan.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
-import type { Approval, RunFacts } from './facts.ts';
+import type { Approval, QueuePlace, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';
 import { unlimitedAmong } from './queue.ts';
-import { placeStepOf, readPlace, type QueuePlace } from './queue-place.ts';
+import { placeStepOf, readPlace } from './queue-place.ts';
 import { readRerunWait, type RerunWait } from './rerun-wait-record.ts';
 import * as words from './words.ts';
 
