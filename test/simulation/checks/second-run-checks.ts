@@ -73,6 +73,9 @@ export class SecondRunChecks {
       const read = readPlanRun(future.value ?? new Uint8Array());
       if (read.ok) this.#runs.set(part.run, runOf(part.run, read.value, future.revision));
     }
+    const hasSucceeded = (step: string): boolean =>
+      future.key.includes(`.${step}@`) && /"outcome":"(un)?changed"/.test(textOf(future));
+    if (part?.kind === 'order_result' && hasSucceeded('enable')) this.#drainedBy.delete(part.node);
     const run = part && this.#runs.get(part.run);
     if (part === undefined || run === undefined) return;
     if (part.kind === 'result') {
@@ -83,13 +86,11 @@ export class SecondRunChecks {
       run.openOrders.add(future.key);
       if (!run.isExempt)
         this.#judge(run, /^(late|cleanup)/.test(part.name) && run.hasApproval ? 'late' : 'early', future.key);
-      if (/^(early|late)/.test(part.name)) this.#drainedBy.delete(part.node);
+      const isOwnEnable = part.name.includes('.enable@') && this.#drainedBy.get(part.node) === run;
+      if (/^(early|late)/.test(part.name) && !isOwnEnable) this.#drainedBy.delete(part.node);
     } else if (part.kind === 'order_result') {
       run.openOrders.delete(part.order);
-      const isDrained = part.order.includes('.drain@')
-        ? /"outcome":"(un)?changed"/.test(textOf(future))
-        : part.order.includes('.enable@') && textOf(future).includes('"outcome":"failed"');
-      if (isDrained && run.end === undefined) this.#drainedBy.set(part.node, run);
+      if (hasSucceeded('drain') && run.end === undefined) this.#drainedBy.set(part.node, run);
     }
   }
 
