@@ -65,10 +65,9 @@ class StoredRun implements Contender {
   /** Its next orders, or the run that it waits for. */
   get next(): string {
     const ruling = queue.decide(this, this.facts, nowMs, (facts) => decide(facts, nowMs));
-    return [
-      ...(ruling?.decision.orders.map(({ key }) => key) ?? []),
-      awaitedRunIn(ruling?.place) ?? '',
-    ].join('');
+    return [...(ruling?.decision.orders.map(({ key }) => key) ?? []), awaitedRunIn(ruling?.place) ?? ''].join(
+      '',
+    );
   }
 
   #set(key: string, value: Uint8Array): void {
