@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ClientOptions } from '../../src/cli/command/command-options.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
-import { withTurnClient } from '../../src/cli/turns/node-relay.ts';
+import { withTurnClient, type StoppedRelay } from '../../src/cli/turns/node-relay.ts';
 import { fakeClient, temporaryDirectory } from './support/command.ts';
 
 interface Node {
@@ -14,6 +14,8 @@ interface Node {
   readonly listensAfter?: number;
   /** systemd has a job that starts the relay. */
   readonly isStarting?: boolean;
+  /** Other work of the node is using the turn. */
+  readonly isBusy?: boolean;
   readonly options?: ClientOptions;
   readonly variables?: Record<string, string>;
 }
@@ -21,6 +23,7 @@ interface Node {
 const wayOn = async ({
   listensAfter,
   isStarting = false,
+  isBusy = false,
   options = {},
   variables,
 }: Node): Promise<string> => {
@@ -46,8 +49,10 @@ const wayOn = async ({
   const jobs = isStarting ? [{ unit: 'futurestore-relay.service', isRunning: false }] : [];
   const boot = { unfinishedState: () => Promise.resolve('starting'), jobs: () => Promise.resolve(jobs) };
   await listenIfDue();
-  const use = async (_: unknown, hasStoppedRelay: boolean): Promise<void> => {
-    if (hasStoppedRelay) way += ', leaving the release to the relay';
+  const use = async (_: unknown, stoppedRelay?: StoppedRelay): Promise<void> => {
+    if (stoppedRelay === undefined) return;
+    if (isBusy) await environment.pause?.(1000).then(stoppedRelay.switchIfBack);
+    way += ', leaving the release to the relay';
   };
   await withTurnClient(environment as CommandEnvironment, options, 10_000, use, { profile, socket, boot });
   return `${way}, after ${pauses} s`;
@@ -57,6 +62,8 @@ test.each<[Node, string]>([
   [{ listensAfter: 0 }, 'relay, after 0 s'],
   [{ listensAfter: 0, options: { profile: 'relay.yaml' } }, 'relay, after 0 s'],
   [{ listensAfter: 3, isStarting: true }, 'relay, after 3 s'],
+  [{ listensAfter: 1, isBusy: true }, 'relay, after 1 s'],
+  [{ isBusy: true }, 'servers, leaving the release to the relay, after 1 s'],
   [{}, 'servers, leaving the release to the relay, after 0 s'],
   [{ isStarting: true }, 'servers, leaving the release to the relay, after 10 s'],
   [{ listensAfter: 0, options: { profile: 'other.yaml' } }, 'servers, after 0 s'],

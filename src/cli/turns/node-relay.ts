@@ -20,6 +20,14 @@ const responds = (socket: string): Promise<boolean> =>
     () => false,
   );
 
+/** The node has a relay, which did not respond when the command started. */
+export interface StoppedRelay {
+  /** Throws if it responds now, so that the command starts over through it. Only for a command that has not got its turn. */
+  readonly switchIfBack: () => Promise<void>;
+}
+
+class RelayIsBack extends Error {}
+
 interface InstalledRelay {
   readonly profile: string;
   readonly socket: string;
@@ -47,14 +55,23 @@ export const withTurnClient = async (
   environment: CommandEnvironment,
   options: ClientOptions,
   patienceMs: number,
-  use: (client: FuturesClient, hasStoppedRelay: boolean) => Promise<void>,
+  use: (client: FuturesClient, stoppedRelay?: StoppedRelay) => Promise<void>,
   installed: InstalledRelay = { profile: relayProfilePath, socket: relaySocketPath, boot: systemBoot() },
 ): Promise<void> => {
   const usesRelayProfile =
     options.tokenFile === undefined &&
     (await relaySocket(environment, options)) === undefined &&
     locateProfile(options.profile, environment) === installed.profile;
-  if (usesRelayProfile && (await isRunning(environment, installed, patienceMs)))
-    return use(await environment.connectToRelay(installed.socket), false);
-  return withFuturesClient(environment, options, (client) => use(client, usesRelayProfile));
+  if (!usesRelayProfile) return withFuturesClient(environment, options, (client) => use(client));
+  if (!(await isRunning(environment, installed, patienceMs))) {
+    const switchIfBack = async (): Promise<void> => {
+      if (await responds(installed.socket)) throw new RelayIsBack();
+    };
+    try {
+      return await withFuturesClient(environment, options, (client) => use(client, { switchIfBack }));
+    } catch (error) {
+      if (!(error instanceof RelayIsBack)) throw error;
+    }
+  }
+  return use(await environment.connectToRelay(installed.socket));
 };

@@ -26,6 +26,7 @@ import {
 import type { NodeTurn, TurnRequest } from '../../protocol/waiting/index.ts';
 import type { CommandEnvironment, FuturesClient } from '../command/environment.ts';
 import { socketVariable } from '../command/profile-places.ts';
+import type { StoppedRelay } from './node-relay.ts';
 
 export interface HeldTurn {
   /** The node had kept the turn from earlier work. */
@@ -69,8 +70,8 @@ export interface TurnContext extends RetryContext {
   readonly request: TurnRequest;
   /** The processes that use the turn. They are recorded, so that others on the node can tell whether the work is still running. */
   readonly pids: readonly number[];
-  /** The node has a relay, which is down now. It can still release the turn after a reboot. */
-  readonly hasStoppedRelay: boolean;
+  /** Such a relay can still release the turn after a reboot. */
+  readonly stoppedRelay: StoppedRelay | undefined;
   /** Called with the reason why the node is still waiting. */
   readonly onWaitReason: (why: string) => void;
 }
@@ -216,9 +217,18 @@ const throughStore = (context: TurnContext): TurnAccess => {
   const acquire = async (): Promise<HeldTurn> => {
     const waitFinished = new AbortController();
     let isReporting = false;
+    let isBusy = false;
+    const waitBehindNode = busyWaiter(context, port);
+    // `takeTurn` pauses right after it has reported 'busy'.
+    const pauseInWait: TurnPort['pause'] = async (ms, signal) => {
+      const wasBusy = isBusy;
+      isBusy = false;
+      await (wasBusy ? waitBehindNode(ms) : port.pause(ms, signal));
+    };
     const onWait = (kind: 'busy' | 'waiting', order?: string): void => {
       // 'busy': other work on this node is using the turn. 'waiting': the node is queued behind other nodes.
-      if (kind === 'busy') onWaitReason(whyBusy(node, order));
+      isBusy = kind === 'busy';
+      if (isBusy) onWaitReason(whyBusy(node, order));
       else if (!isReporting) {
         isReporting = true;
         reportWaitReasons(context, port, waitFinished.signal).catch(() => undefined);
@@ -236,14 +246,14 @@ const throughStore = (context: TurnContext): TurnAccess => {
     };
     const held = await takeTurn(
       { ...options, onWait, onTrouble: onTransientError },
-      limitedDuringBoot(context, port),
+      { ...port, pause: pauseInWait },
     ).finally(() => waitFinished.abort());
     return {
       ...held,
       giveBack: () => held.giveBack().then(() => true),
       announceReboot: () => Promise.resolve(false),
       untilReboot: async (reason, needsCheck) => {
-        const untilBooted = context.hasStoppedRelay && !needsCheck;
+        const untilBooted = context.stoppedRelay !== undefined && !needsCheck;
         await held.keep(reason, { untilReboot: true, untilBooted });
         // It is not certain that the relay will run after the boot.
         return false;
@@ -266,14 +276,17 @@ const throughStore = (context: TurnContext): TurnAccess => {
 const isHeldForBoot = (view: NodeTurn): boolean =>
   view.atWork?.state === 'pending' && new LocalProcesses().awaitEndOfBoot(holderOf(view)?.processes);
 
-/** Only the relay can let a program work in a turn that it holds for the boot. Without it, the wait must end: it may hold up that boot. */
-const limitedDuringBoot = (context: TurnContext, port: TurnPort): TurnPort => {
-  const { environment, turn } = context;
+/**
+ * Returns the pause of a command that waits for other work on its node. Only the relay can let it work in a turn that is held for the boot.
+ * So the command switches to a relay that has started meanwhile, and otherwise gives up, because it may hold up that boot.
+ */
+const busyWaiter = (context: TurnContext, port: TurnPort): ((ms: number) => Promise<void>) => {
+  const { environment, turn, stoppedRelay } = context;
   let checkAtMs = environment.now() + bootTurnWaitMsMax;
-  const pauseOrRefuse: TurnPort['pause'] = async (ms, signal) => {
-    await port.pause(ms, signal);
-    // Only the pause behind other work of this node has no signal, apart from that before a retry.
-    if (signal !== undefined || environment.now() < checkAtMs) return;
+  return async (ms) => {
+    await port.pause(ms);
+    await stoppedRelay?.switchIfBack();
+    if (environment.now() < checkAtMs) return;
     checkAtMs = environment.now() + explainIntervalMs;
     if (!(await readNodeTurn(port, context).then(isHeldForBoot, () => false))) return;
     throw new FuturestoreError(
@@ -281,7 +294,6 @@ const limitedDuringBoot = (context: TurnContext, port: TurnPort): TurnPort => {
       `the relay holds turn ${turn} until the boot has finished, and this command has waited ${formatDuration(bootTurnWaitMsMax)} for that: run it through the relay, with ${socketVariable} and without --profile`,
     );
   };
-  return { ...port, pause: pauseOrRefuse };
 };
 
 /** Reports periodically why the node is still queued, until the wait has finished. */

@@ -58,8 +58,8 @@ const runTurnCommand = async (
     ...(await optionalDuration('timeoutMs', '--timeout', options.timeout)),
   };
   const patienceMs = Math.min(work.relayPatienceMs, work.timeoutMs ?? Infinity);
-  await withTurnClient(environment, options, patienceMs, async (client, hasStoppedRelay) => {
-    const result = await workInTurn(environment, client, { ...work, hasStoppedRelay });
+  await withTurnClient(environment, options, patienceMs, async (client, stoppedRelay) => {
+    const result = await workInTurn(environment, client, { ...work, stoppedRelay });
     if (options.json === true) await writeJson(environment, { turn: name, ...result });
     if (result.exitCode !== 0) throw new EndedWith(result.exitCode);
   });

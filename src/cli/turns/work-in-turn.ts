@@ -16,6 +16,7 @@ import { roughDuration, escapeForTerminal } from '../command/output.ts';
 import { SocketError } from '../command/relay-http.ts';
 import { notFoundExitCode, runCheck, PreforkedCommand, wasTerminated } from './children.ts';
 import type { ProcessExit, Output } from './children.ts';
+import type { StoppedRelay } from './node-relay.ts';
 import { pause, retryTransient, turnAccess } from './turn-access.ts';
 import type { HeldTurn, RetryContext, TurnContext } from './turn-access.ts';
 
@@ -36,8 +37,7 @@ export interface TurnWork {
   readonly ifKept: boolean;
   /** How long to retry while the relay does not respond. */
   readonly relayPatienceMs: number;
-  /** The node has a relay, which is down now. */
-  readonly hasStoppedRelay: boolean;
+  readonly stoppedRelay: StoppedRelay | undefined;
   readonly output: Output;
 }
 
@@ -135,7 +135,7 @@ export const workInTurn = async (
       // `what` describes the work to people who look at the turn.
       request: { atMost, what: environment.variables['FUTURESTORE_WHAT'] ?? basename(work.command[0] ?? '') },
       pids: command.pids,
-      hasStoppedRelay: work.hasStoppedRelay,
+      stoppedRelay: work.stoppedRelay,
       onWaitReason: (reason) => wait.reportReason(node, reason),
     };
     const held = await acquire(context, work).catch((error: unknown) => wait.fail(error));
@@ -272,7 +272,7 @@ const runAndCheck = async (
   );
   const holdUntilBoot = async (): Promise<Omit<TurnResult, 'node'>> => {
     const isReleasedByReboot = await held.untilReboot(reason, needsCheck);
-    const orRelay = work.hasStoppedRelay && !needsCheck ? ' its relay is back, or it' : '';
+    const orRelay = work.stoppedRelay !== undefined && !needsCheck ? ' its relay is back, or it' : '';
     const furtherCondition = isReleasedByReboot ? '' : ` and${orRelay} has run: ${resumeCommand}`;
     print(`this node holds turn ${turn} until it has rebooted${furtherCondition}`);
     return { status: 'rebooting', exitCode: commandExit.exit };

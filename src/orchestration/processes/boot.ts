@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import process from 'node:process';
 
-export interface BootJob {
+interface BootJob {
   readonly unit: string;
   /** Otherwise it waits for other jobs. */
   readonly isRunning: boolean;
