@@ -1,5 +1,6 @@
 /** Lets one client's calls for a key run one after the other. */
-export interface Place {
+
+interface Place {
   /** Aborted when all earlier calls have left. */
   readonly isFirst: AbortSignal;
   readonly leave: () => void;

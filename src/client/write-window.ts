@@ -11,11 +11,19 @@ const windowBytesMax = 8 * 1024 * 1024;
 /** How far a measurement is extrapolated. Buffers can make a short burst look faster than the link is. */
 const growthMax = 4;
 
+/** The latest answer, or the first write after a break. */
+interface Mark {
+  /** All that was answered until then. */
+  readonly answeredBytes: number;
+  readonly sentAtMs: number;
+  readonly answeredAtMs: number;
+}
+
 interface Flight {
   readonly bytes: number;
   readonly sentAtMs: number;
-  /** `#answeredBytes` when it was sent. */
-  readonly answeredBytes: number;
+  /** The mark when it was sent. The rate is measured from there. */
+  readonly since: Mark;
 }
 
 export class WriteWindow {
@@ -25,7 +33,7 @@ export class WriteWindow {
   /** By request id. Writes that were sent without a limit are not tracked. */
   readonly #flights = new Map<number, Flight>();
   #unansweredBytes = 0;
-  #answeredBytes = 0;
+  #mark: Mark = { answeredBytes: 0, sentAtMs: 0, answeredAtMs: 0 };
   #windowBytes = windowBytesMin;
 
   constructor(now: () => number) {
@@ -54,7 +62,8 @@ export class WriteWindow {
 
   sent(id: number, bytes: number, nowMs: number): void {
     if (!this.isLimited) return;
-    this.#flights.set(id, { bytes, sentAtMs: nowMs, answeredBytes: this.#answeredBytes });
+    if (this.#flights.size === 0) this.#mark = { answeredBytes: 0, sentAtMs: nowMs, answeredAtMs: nowMs };
+    this.#flights.set(id, { bytes, sentAtMs: nowMs, since: this.#mark });
     this.#unansweredBytes += bytes;
   }
 
@@ -64,11 +73,14 @@ export class WriteWindow {
     if (flight === undefined) return;
     this.#flights.delete(id);
     this.#unansweredBytes -= flight.bytes;
-    this.#answeredBytes += flight.bytes;
+    const { bytes, sentAtMs, since } = flight;
+    const [answeredBytes, answeredAtMs] = [this.#mark.answeredBytes + bytes, this.#now()];
+    this.#mark = { answeredBytes, sentAtMs, answeredAtMs };
+    // Answers come in bursts. So the rate is that of the answers or of the sending, whichever is lower.
+    const elapsedMs = Math.max(answeredAtMs - since.answeredAtMs, sentAtMs - since.sentAtMs);
     let growth = growthMax;
-    const latencyMs = this.#now() - flight.sentAtMs;
-    for (const delayMs of this.#delays.keys()) if (delayMs < growth * latencyMs) growth = delayMs / latencyMs;
-    const wantedBytes = (this.#answeredBytes - flight.answeredBytes) * growth;
+    for (const delayMs of this.#delays.keys()) if (delayMs < growth * elapsedMs) growth = delayMs / elapsedMs;
+    const wantedBytes = (answeredBytes - since.answeredBytes) * growth;
     this.#windowBytes = Math.max(windowBytesMin, Math.min(wantedBytes, windowBytesMax));
   }
 

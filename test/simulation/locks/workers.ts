@@ -74,7 +74,7 @@ export class Workers {
       program.client.register(`services/${name}`, value, { ttlMs: this.#ttlMs, onError });
     const values = this.#styles.chance(0.5) ? ['starting', worker.address] : [worker.address];
     const registered = Promise.all(values.map(register));
-    for (const work of [registered, this.#compete(worker, 1), this.#compete(worker, 2)])
+    for (const work of [registered, this.#compete(worker), this.#compete(worker)])
       hold(
         programs,
         'locks',
@@ -82,7 +82,7 @@ export class Workers {
       );
   }
 
-  async #compete(worker: Worker, caller: number): Promise<void> {
+  async #compete(worker: Worker): Promise<void> {
     const sleep = (ms: number): Promise<void> => pause(this.#world.time, worker.life, ms);
     for (;;) {
       const lock = await this.#lock(worker.client);
@@ -91,7 +91,7 @@ export class Workers {
         this.#won(tenure);
         const work = (ms: number): Promise<void> =>
           this.#areHoldersBusy
-            ? writeInBulk(this.#world, worker, `data/${worker.life.name}/${caller}`, ms, tenure.signal)
+            ? writeInBulk(this.#world, worker, `data/${lock.generation}`, ms, tenure.signal)
             : sleep(ms);
         await work(this.#random.whole(0, this.#ttlMs / 2));
         while (this.areClinging && !tenure.signal.aborted)
