@@ -5,6 +5,7 @@
  * A relay knows only `beginByMs`, which cannot be changed later. So that allows for the longest possible wait, and the run itself ends the
  * order if the node stays idle.
  */
+import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { Order } from '../orders/order.ts';
 import type { Step } from '../plan.ts';
 import type { OrderFacts, RunFacts } from './facts.ts';
@@ -16,8 +17,7 @@ import { wasQueued } from './target-state.ts';
 /** A node enforces an order's timeout itself. The orchestrator waits this much longer for the node's report. */
 export const resultGraceMs = 60_000;
 
-/** `nodes/NODE`. A decision can visit thousands of keys, so this does not parse them. */
-const queueOf = (key: string): string => key.slice(0, key.indexOf('/', 'nodes/'.length));
+const queueOf = (key: string): string => nodeOfKey(key) ?? '';
 
 /** Postpones the start deadline of each new order whose node has other orders of the run. Orders written together can start in any order. */
 export const withTimeInQueue = (
