@@ -1,11 +1,12 @@
 /** test/processes/hosts.test.ts runs the relay in the real sandbox. */
 import { expect, test } from 'vitest';
+import { sandboxBootId } from '../../src/orchestration/processes/proc.ts';
 import { showsSandbox } from '../../src/relay/orders/sandbox.ts';
 
 const system = '51 30 8:1 / / ro,nosuid,relatime shared:1 - ext4 /dev/sda1 rw';
 const home = '60 51 0:25 /systemd/inaccessible/dir /home ro,nosuid,nodev,noexec master:5 - tmpfs tmpfs rw';
 const tmp =
-  '61 51 8:1 /tmp/systemd-private-4f1c-futurestore-relay.service-Xy12/tmp /tmp rw - ext4 /dev/sda1 rw';
+  '61 51 8:1 /tmp/systemd-private-94dc3730a807413580cbac0a210026a9-futurestore-relay.service-Xy12/tmp /tmp rw - ext4 /dev/sda1 rw';
 
 test.each([
   ['our sandbox', [system, home, tmp], true],
@@ -16,4 +17,9 @@ test.each([
   ['a read-only container', [system], false],
 ])('recognizes %s', (_, mounts, isOurs) => {
   expect(showsSandbox(`${mounts.join('\n')}\n`)).toBe(isOurs);
+});
+
+test("in the sandbox, the boot id is systemd's, in the kernel's format", () => {
+  expect(sandboxBootId([system, home, tmp].join('\n'))).toBe('94dc3730-a807-4135-80cb-ac0a210026a9');
+  expect(sandboxBootId([system, home].join('\n'))).toBeUndefined();
 });

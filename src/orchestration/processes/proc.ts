@@ -52,10 +52,20 @@ export const isAlive = ({ pid, startedAt }: ProcessId): boolean =>
 
 export const systemProcesses: ProcessTable = { everyProcess, isAlive };
 
+/**
+ * The boot id in the name of a service's private /tmp. A container has a boot id of its own, but systemd's sandbox mounts a new /proc,
+ * which has that of the machine below. Outside a container, both are the same.
+ */
+export const sandboxBootId = (mountinfo: string): string | undefined =>
+  /\/systemd-private-(\w{8})(\w{4})(\w{4})(\w{4})(\w{12})-\S+ \/tmp /.exec(mountinfo)?.slice(1).join('-');
+
 /** Changes with each boot. */
 export const ownBootId = (): string => {
   if (!hasProc()) throw new Error('this system has no /proc: run relays and turns on Linux');
-  return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+  return (
+    sandboxBootId(readFileSync('/proc/self/mountinfo', 'utf8')) ??
+    readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
+  );
 };
 
 /** The identifier of this process's PID namespace. Empty if it cannot be read. */
