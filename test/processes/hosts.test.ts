@@ -1,0 +1,298 @@
+/**
+ * An operator follows the deployment, orders and turns guides on minimal Debian hosts that boot and reboot. The commands come from the
+ * guides, and run on the host `ws` or where the guide says. Each test continues from the one before.
+ */
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import process from 'node:process';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { builtVersion, packageParts } from '../../scripts/packaging/contents.ts';
+import { debOf } from '../../scripts/packaging/deb.ts';
+import { nodeBinary } from '../../scripts/packaging/node-binary.ts';
+import { Hosts, missingForHosts, type Host } from '../support/hosts/hosts.ts';
+import { sleep } from '../support/process-cluster.ts';
+
+const missing = process.arch === 'x64' ? missingForHosts() : 'amd64, whose package the guides name';
+if (missing !== undefined) console.warn(`SKIPPED: booting hosts needs ${missing}`);
+
+const version = builtVersion(resolve('.'));
+const deb = `futurestore_${version}_amd64.deb`;
+let hosts: Hosts;
+let ws: Host;
+let web1: Host;
+let servers: readonly Host[];
+
+const guide = (page: string): string => readFileSync(`docs/guides/${page}.md`, 'utf8');
+
+/** The block of code that contains this text. */
+const printed = (page: string, text: string): string => {
+  const found = guide(page)
+    .split('```')
+    .filter((block, index) => index % 2 === 1 && block.includes(text));
+  expect(found, `${page}.md has one script with ${text}`).toHaveLength(1);
+  return found[0] ?? '';
+};
+
+/** A command in the page's prose. */
+const mentioned = (page: string, command: string): string => {
+  expect(guide(page)).toContain(`\`${command}\``);
+  return command;
+};
+
+const session = `set -eo pipefail; version=${version}; export FUTURESTORE_PROFILE=/root/cluster/admin.yaml\n`;
+
+/** Runs a script on the workstation. A command that fails, even in a loop, fails the test. */
+const follow = (script: string): Promise<string> => ws.ask(session + script);
+const attempt = (script: string): ReturnType<Host['run']> => ws.run(session + script);
+
+const patienceMs = 180_000;
+const eventually = <Value>(read: () => Promise<Value>) =>
+  expect.poll(read, { interval: 1000, timeout: patienceMs });
+
+const outputOf = async (host: Host, script: string): Promise<string> => (await host.run(script)).output;
+
+const booted = async (host: Host, boot: number): Promise<void> => {
+  await host.reachable(boot);
+  expect(await outputOf(host, 'systemctl is-system-running --wait || systemctl --failed')).toBe('running');
+};
+
+/**
+ * From the next boot on, the host waits for its clock until `setClock`. This unit is ordered like systemd-time-wait-sync.service, which does
+ * not run in a container.
+ */
+const slowDownClock = (host: Host): Promise<string> =>
+  host.ask(
+    'cat > /etc/systemd/system/slow-clock.service && systemctl enable slow-clock',
+    `[Unit]
+DefaultDependencies=no
+Before=time-sync.target shutdown.target
+Wants=time-sync.target
+Conflicts=shutdown.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -c 'until [ -e /run/clock-is-set ]; do sleep 0.5; done'
+[Install]
+WantedBy=sysinit.target
+`,
+  );
+
+const setClock = (host: Host): Promise<string> => host.ask('touch /run/clock-is-set');
+
+/** Returns when the relay has been back for long enough that whatever waits only for the relay would have continued. */
+const bootsUntilClockWait = async (host: Host, boot: number): Promise<void> => {
+  await host.reachable(boot);
+  await eventually(() => outputOf(host, 'journalctl --boot --unit futurestore-relay')).toContain(
+    '"msg":"connected',
+  );
+  await sleep(8_000);
+  expect(await outputOf(host, 'systemctl is-system-running')).toBe('starting');
+};
+
+/** Checks that a client loses no write during `work`, and waits at most 5 s for each. */
+const whileWriting = async (prefix: string, work: () => Promise<void>): Promise<void> => {
+  const home = '/usr/lib/futurestore';
+  const writer = ws.run(`${home}/node writer.mjs ${home}/dist/client/index.js ${prefix}`);
+  try {
+    await follow(`futurestore await --timeout 3m ${prefix}/started`);
+    await work();
+  } finally {
+    await ws.ask('touch stop-writing');
+  }
+  const { code, output } = await writer;
+  expect(code, output).toBe(0);
+  console.info(`${prefix}: ${output}`);
+  const { written, slowestMs, lost } = JSON.parse(output) as Record<string, unknown>;
+  expect(lost).toEqual([]);
+  expect(written).toBeGreaterThan(10);
+  expect(slowestMs).toBeLessThanOrEqual(5_000);
+};
+
+describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 }, () => {
+  beforeAll(async () => {
+    // With the real Node.js, whose libraries the hosts lack.
+    const built = nodeBinary('x64').then((node) => debOf(packageParts(resolve('.'), node), 'amd64', 0));
+    built.catch(() => undefined);
+    hosts = await Hosts.start(['ws', 'fs1', 'fs2', 'fs3', 'web1']);
+    [ws, web1] = [hosts.get('ws'), hosts.get('web1')];
+    servers = ['fs1', 'fs2', 'fs3'].map((name) => hosts.get(name));
+    await Promise.all(hosts.all.map((host) => booted(host, 1)));
+    await ws.ask(`cat > ${deb}`, await built);
+    await ws.ask('cat > writer.mjs', readFileSync('test/support/hosts/writer.mjs'));
+  }, 900_000);
+  afterAll(() => hosts?.close());
+
+  test('the package installs on a Debian that lacks its libraries', async () => {
+    expect((await web1.run('dpkg --status libatomic1')).code).toBe(1);
+    const install = printed('deployment', 'apt-get install');
+    const others = install.replace(/(for host in )[^;]+/, '$1ws.example.com web1.example.com');
+    await Promise.all([follow(install), follow(others)]);
+    for (const host of hosts.all) expect(await host.ask('futurestore --version')).toContain(version);
+  });
+
+  test('three servers and a node start', async () => {
+    await follow(printed('deployment', 'futurestore init'));
+    await follow(printed('deployment', 'host-files server-'));
+    await follow(printed('deployment', 'host-files web1'));
+    await follow('futurestore cert web2 --dir cluster');
+    expect(await follow('futurestore await --timeout 3m nodes/web1/out/url')).toBe('https://web1');
+    for (const host of [...servers, web1])
+      await eventually(() => host.run('futurestore doctor')).toMatchObject({ code: 0 });
+  });
+
+  test("doctor finds a key that root can read, but the server's user cannot", async () => {
+    const fs1 = hosts.get('fs1');
+    await fs1.ask('chgrp root /etc/futurestore/*.key');
+    const { code, output } = await fs1.run('futurestore doctor');
+    await follow('futurestore host-files server-1 --dir cluster | ssh fs1 tar -x -C /');
+    expect(output).toMatch(/^failed +certificate +.* user futurestore .*\.key: permission denied/m);
+    expect(output).not.toMatch(/^ok +certificate/m);
+    expect(code).toBe(3);
+    expect(await fs1.ask('futurestore doctor')).toMatch(/^ok +certificate +futurestore, .* can read/m);
+  });
+
+  const removeKey = (): ReturnType<Host['run']> =>
+    attempt(`futurestore command run 'rm -f /home/app/old-key' --nodes web1`);
+
+  const expectSandboxRefusal = async (): Promise<void> => {
+    await eventually(() => follow('futurestore nodes')).toMatch(/^web1 .* refuses .*command.* sandbox/m);
+    const remedy = expect.stringMatching(/sandbox.*systemctl daemon-reload/);
+    expect(await removeKey()).toEqual({ code: 3, output: remedy });
+    expect(await web1.run('futurestore doctor')).toEqual({ code: 3, output: remedy });
+    expect(await attempt('futurestore doctor --node web1')).toEqual({ code: 3, output: remedy });
+  };
+
+  test('a relay that is still in its sandbox refuses commands, until the steps of the guide are complete', async () => {
+    const steps = printed('orders', 'sandbox.conf');
+    await web1.ask(`set -e; useradd --create-home app; touch /home/app/old-key
+      echo 'orders: { take: [command, script, file] }' >> /etc/futurestore/relay.yaml
+      ${steps.replace('systemctl daemon-reload && ', '')}`);
+    await expectSandboxRefusal();
+    expect(await attempt('futurestore file upload writer.mjs /tmp/uploaded --nodes web1')).toEqual({
+      code: 3,
+      output: expect.stringContaining('refuses file orders'),
+    });
+
+    await web1.ask(`set -e; rm /etc/systemd/system/futurestore-relay.service.d/sandbox.conf\n${steps}`);
+    await eventually(() => follow('futurestore nodes')).not.toContain('sandbox');
+    expect(await follow(mentioned('orders', 'futurestore doctor --node web1'))).toContain('web1 executed');
+    expect(await removeKey()).toMatchObject({ code: 0 });
+    expect(await web1.ask('ls /home/app')).toBe('');
+  });
+
+  test('commands and scripts run on the node', async () => {
+    await ws.ask('cat > check.sh', 'echo "checked $1 on $(hostname)"\n');
+    await web1.ask('install /dev/stdin /bin/migrate', '#!/bin/sh\necho "$USER migrated to $1"\n');
+    const script = printed('orders', 'script run').replaceAll(/--nodes \S+/g, '--nodes web1');
+    expect(await follow(script)).toMatch(/checked --fast on web1[^]*app migrated to 2\.4/);
+  });
+
+  test('an order that a shutdown ends is lost', async () => {
+    const order = attempt(`futurestore command run 'touch /run/started; sleep 900' --nodes web1 --json`);
+    await eventually(() => web1.run('test -e /run/started')).toMatchObject({ code: 0 });
+    const boot = web1.boots + 1;
+    await web1.run('systemctl reboot');
+    await booted(web1, boot);
+    const { code, output } = await order;
+    expect(output).toMatch(/"node":"web1","status":"lost","reason":"the machine rebooted/);
+    expect(code).toBe(3);
+  });
+
+  const turns = (): Promise<string> => follow('futurestore turns');
+
+  test('a script restarts a service in its turn, and an operator releases the turn after a failure', async () => {
+    await web1.ask('install /dev/stdin /usr/local/bin/galera-is-synced', '#!/bin/sh\ntouch /run/checked\n');
+    const restart = printed('turns', 'systemctl restart mysql');
+    expect((await web1.run(restart)).output).toContain('mysql.service not found');
+    await eventually(turns).toMatch(/^galera +web1 +keeps its turn/m);
+    await follow(printed('turns', '--release').replaceAll('db1', 'web1'));
+    await eventually(turns).toMatch(/^galera +web1 +released/m);
+
+    await web1.ask('cat > /etc/systemd/system/mysql.service', '[Service]\nExecStart=sleep infinity\n');
+    await web1.ask(`set -e\n${restart}\nsystemctl is-active mysql; rm /run/checked`);
+  });
+
+  /** Whether another node can get the turn. The workstation plays that node. */
+  const isTurnFree = async (timeout: string): Promise<boolean> => {
+    const { code, output } = await attempt(
+      `futurestore turn galera --profile cluster/agents/web2.yaml --timeout ${timeout} -- true`,
+    );
+    expect([0, 4], output).toContain(code);
+    return code === 0;
+  };
+
+  test('a turn lasts across a reboot, until the boot has finished', async () => {
+    await slowDownClock(web1);
+    const boot = web1.boots + 1;
+    await web1.run(mentioned('turns', 'futurestore turn galera -- systemctl reboot'));
+    await bootsUntilClockWait(web1, boot);
+    expect(await isTurnFree('3s')).toBe(false);
+    await setClock(web1);
+    expect(await isTurnFree('3m')).toBe(true);
+    await web1.ask('systemctl disable slow-clock');
+  });
+
+  test("after a reboot, the guide's cron job checks the node and releases its turn", async () => {
+    await web1.ask('cat > /etc/cron.d/galera-turn', printed('turns', '@reboot'));
+    const boot = web1.boots + 1;
+    await web1.run('futurestore turn galera --until galera-is-synced -- systemctl reboot');
+    await booted(web1, boot);
+    expect(await isTurnFree('3m')).toBe(true);
+    await web1.ask('rm /run/checked /etc/cron.d/galera-turn');
+  });
+
+  test('a program gets a turn through the HTTP API', async () => {
+    await web1.ask('apt-get install -y curl');
+    expect(await web1.ask(`${printed('turns', '--unix-socket')}\ntrue`)).toMatch(/"state":"held"/);
+  });
+
+  test('the sandbox of the unit for npm is recognized too', async () => {
+    const unit = readFileSync('systemd/futurestore-relay.service', 'utf8').replace('/usr/local/', '/usr/');
+    await web1.ask(
+      'cat > /etc/systemd/system/futurestore-relay.service && systemctl daemon-reload && systemctl restart futurestore-relay',
+      unit,
+    );
+    await expectSandboxRefusal();
+    const { output } = await web1.run('chmod 600 /etc/futurestore/agents/web1.key; futurestore doctor');
+    expect(output).toMatch(/^failed +certificate +futurestore-relay .* user futurestore .*web1\.key/m);
+    await web1.close();
+  });
+
+  test('relays on the servers accept reboots and a check, in their sandbox', async () => {
+    await follow(printed('deployment', 'in_sandbox'));
+    for (const host of servers) {
+      await eventually(() => attempt(`futurestore get nodes/${host.name}/relay`)).toMatchObject({ code: 0 });
+      await slowDownClock(host);
+    }
+    expect(await follow(`futurestore nodes 'fs*'`)).not.toContain('sandbox');
+  });
+
+  /** Runs a command that reboots all servers. `endWait` ends each one's wait for the clock. */
+  const rebootServers = async (command: string, endWait: (host: Host) => Promise<unknown>): Promise<void> => {
+    const boot = hosts.get('fs1').boots + 1;
+    const rebooted = attempt(command);
+    const endedEarly = rebooted.then(({ output }) => {
+      throw new Error(`the command has ended before all servers were back:\n${output}`);
+    });
+    for (const [index, host] of servers.entries()) {
+      await Promise.race([bootsUntilClockWait(host, boot), endedEarly]);
+      expect(servers.map(({ boots }) => boots === boot)).toEqual(servers.map((_, at) => at <= index));
+      expect(
+        await outputOf(host, 'futurestore doctor --config /etc/futurestore/server.yaml --timeout 2s'),
+      ).toMatch(/^failed +server +.* waiting for the clock/m);
+      await endWait(host);
+    }
+    expect(await rebooted).toMatchObject({ code: 0 });
+    for (const host of servers) await host.ask('systemctl is-active futurestore-server');
+  };
+
+  test('without a check, each server has finished its boot before the next goes down', () =>
+    whileWriting('unchecked', () => rebootServers(`futurestore reboot 'fs*'`, setClock)));
+
+  test("the guide's command reboots one server at a time, even if each is started without its clock", () =>
+    whileWriting('checked', () =>
+      rebootServers(printed('deployment', 'futurestore reboot'), (host) =>
+        host.ask(printed('deployment', 'ignore-dependencies')),
+      ),
+    ));
+});
