@@ -7,10 +7,12 @@ import {
   withdrawnResult,
   type OrderFacts,
   type OrderResult,
+  type Plan,
   type PlanResult,
   type PlanRun,
 } from '../../../src/orchestration/plans/index.ts';
 import { ModelRun } from '../../orchestration/plans/engine/support/model.ts';
+import { loop, planText, runOf, subPlan } from '../../orchestration/plans/loops/support.ts';
 import { finishedOrder, startedOrder, unclaimedOrder } from '../../support/order-facts.ts';
 import { drawLoopPlan } from '../fleet/loop-texts.ts';
 import { Random } from '../random.ts';
@@ -43,7 +45,8 @@ class PlayedRun {
     this.#story = story;
   }
 
-  play(): PlanResult {
+  /** `slowChance` is how often nothing happens until the run's next deadline. */
+  play(slowChance: number): PlanResult {
     const model = this.#model;
     const cancelAt = this.#random.chance(0.4) ? this.#random.whole(0, 25) : Infinity;
     this.#story.push(`${this.#id} starts: ${JSON.stringify([model.run.untilMs, model.run.resumes])}`);
@@ -56,7 +59,7 @@ class PlayedRun {
         this.#checks.runEnded(this.#id, model.result);
         return model.result;
       }
-      this.#happen(wakeAtMs);
+      this.#happen(wakeAtMs, slowChance);
     }
     throw new Error('the run does not end');
   }
@@ -93,7 +96,7 @@ class PlayedRun {
     throw new Error('the decisions do not end');
   }
 
-  #happen(wakeAtMs: number): void {
+  #happen(wakeAtMs: number, slowChance: number): void {
     const [model, random] = [this.#model, this.#random];
     const open = [...model.orders].filter(([, { result }]) => result === undefined);
     const questions = model.run.plan.steps.filter(
@@ -107,7 +110,7 @@ class PlayedRun {
       if (isRefused) this.#checks.refused(this.#id, name);
       return;
     }
-    if (open.length === 0 || random.chance(0.01)) {
+    if (open.length === 0 || random.chance(slowChance)) {
       model.nowMs = wakeAtMs;
       return;
     }
@@ -127,21 +130,21 @@ class PlayedRun {
 }
 
 /** Plays a random plan, and resumes it a few times. Returns the first broken promise, with what led to it. */
-const problemOf = (seed: number, counts: Counts): string | undefined => {
+const problemOf = (seed: number, counts: Counts, given?: Plan, slowChance = 0.01): string | undefined => {
   const random = new Random(seed, 'loops in memory');
   const story: string[] = [];
   const fail = (check: string, problem: string): never => {
     throw new Error(`${check}: ${problem}`);
   };
   const checks = new KeywordChecks({ fail, count: (what) => counts.add(what), decidesAtOnce: true });
-  const plan = drawLoopPlan(random, nodes);
+  const plan = given ?? drawLoopPlan(random, nodes);
   let run: PlanRun = { plan, noop: false, skip: [] };
   try {
     for (const id of ['r1', 'r2', 'r3', 'r4']) {
       const window = random.chance(0.25) && {
         untilMs: new ModelRun(run).startedAtMs + random.whole(1, 4000),
       };
-      const result = new PlayedRun({ ...run, ...window }, id, random, checks, story).play();
+      const result = new PlayedRun({ ...run, ...window }, id, random, checks, story).play(slowChance);
       if (result.outcome === 'ok') break;
       run = resumedRun(run, id, result);
     }
@@ -179,3 +182,11 @@ test(
   },
   seeds * 1000,
 );
+
+test('no slow drain on a controller makes another one fail', () => {
+  const drain = 'name: drain, command: drain $node, targets: lb, begin_within: 10s';
+  const { plan } = runOf(planText('timeout: 1d', loop('concurrency: 3')), subPlan(drain));
+  const counts = new Counts();
+  for (let seed = 0; seed < 30; seed += 1) expect(problemOf(seed, counts, plan, 0.2)).toBeUndefined();
+  expect(counts.get('order behind its own run')).toBeGreaterThan(5);
+});

@@ -32,11 +32,14 @@ export class ResumeChecks {
     this.#judge = judge;
   }
 
-  /** Before its first order, a resume names each node that is half-way. */
+  /** A resume names each node that is half-way. In a cluster, a node can still finish after the cancellation has ended this log. */
   runStarted(id: string, run: PlanRun): void {
-    const named = halfWayWarnings(run).flatMap((text) => text.replace(/ (was|were) left .*/, '').split(', '));
+    if (!this.#judge.decidesAtOnce) return;
+    const named = new Set(
+      halfWayWarnings(run).flatMap((text) => text.replace(/ (was|were) left .*/, '').split(', ')),
+    );
     for (const [node, loop] of run.noop ? [] : this.#halfWay)
-      if (named.includes(node)) this.#judge.count('half-way node announced');
+      if (named.has(node)) this.#judge.count('half-way node announced');
       else this.#judge.fail('half-way nodes', `${id} does not say that ${node} is half-way in ${loop.name}`);
   }
 

@@ -122,12 +122,12 @@ export const adviceOnRepeatedSteps = (run: PlanRun): ReadonlyMap<string, string>
   // The failure of a step that catches it is an answer.
   const isCheck = ({ name, always, catchErrors }: Step): boolean =>
     repeated.has(name) && always !== true && !catchErrors;
-  let below: readonly HalfWayNode[] = [];
+  const below: HalfWayNode[] = [];
   for (const { step, iterations } of withIterations(run.plan.steps).toReversed()) {
     if (isCheck(step) && below.length > 0) advice.set(step.name, adviceFor(below));
     const here = byPlace.get(step.name) ?? [];
-    below = [...here, ...below];
     for (const one of here) {
+      below.push(one);
       const steps = iterations.find(({ node }) => node === one.node)?.steps ?? [];
       const lastDone = steps.findLastIndex(({ name }) => (settled.get(name)?.size ?? 0) > 0);
       for (const { name } of steps.slice(0, lastDone + 1).filter(isCheck)) advice.set(name, adviceFor([one]));
