@@ -7,7 +7,7 @@ export const linkBytesPerSecond = 80_000;
 const valueBytes = 16_000;
 /** A restore raises generations by more. */
 const restoreStepMin = 1_000_000;
-const expectedCodes = ['CANCELLED', 'OUTCOME_UNKNOWN', 'CONNECTION_CLOSED'];
+const expectedCodes = new Set(['CANCELLED', 'OUTCOME_UNKNOWN', 'CONNECTION_CLOSED']);
 
 /** Writes what the link carries in `forMs`. Each value differs, so it takes the next generation of `key`. */
 export async function writeInBulk(
@@ -25,7 +25,7 @@ export async function writeInBulk(
       world.operations.add('lock: bulk write');
       return generation;
     } catch (error) {
-      if (error instanceof FuturestoreError && expectedCodes.includes(error.code)) return undefined;
+      if (error instanceof FuturestoreError && expectedCodes.has(error.code)) return undefined;
       throw error;
     }
   };

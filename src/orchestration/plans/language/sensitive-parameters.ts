@@ -35,7 +35,11 @@ export const sensitiveArguments = (
   return new Set(Object.keys(after).filter(usesSensitiveValue));
 };
 
-export const warnOfUnmarkedSecrets = (step: YamlPart, work: Step['work'], sensitive: ReadonlySet<string>): void => {
+export const warnOfUnmarkedSecrets = (
+  step: YamlPart,
+  work: Step['work'],
+  sensitive: ReadonlySet<string>,
+): void => {
   if (work.kind !== 'task') return;
   for (const name of sensitive)
     if (Object.hasOwn(work.parameters, name))
