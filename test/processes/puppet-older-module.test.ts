@@ -11,12 +11,18 @@ const withoutTokens = '39ff336c';
 describe.skipIf(!hasConcat)('a node with an older module', () => {
   const node = new CatalogNode();
 
-  test("replaces a word, and fails only the resources with a newer type or with another catalog's placeholder", async () => {
+  /** Returns the module path. */
+  const unpackOlderModule = (): string => {
     const modules = node.path('modules');
     mkdirSync(modules);
     const archive = node.path('module.tar');
     execFileSync('git', ['archive', '--prefix=futurestore/', '--output', archive, `${withoutTokens}:puppet`]);
     execFileSync('tar', ['-xf', archive, '-C', modules]);
+    return modules;
+  };
+
+  test("replaces a word, and fails only the resources with a newer type or with another catalog's placeholder", async () => {
+    const modules = unpackOlderModule();
     await node.publish({ name: 'db1' });
 
     const manifest = node.manifest(`
@@ -36,5 +42,17 @@ describe.skipIf(!hasConcat)('a node with an older module', () => {
     for (const type of ['host', 'token'])
       expect(errorOf(output, type)).toContain('type host or token (needs a current module on the node)');
     expect(errorOf(output, 'queried')).toContain('use futurestore::placeholder');
+  });
+
+  // A Puppet server does this if the first lookup comes from another environment than the first placeholder.
+  test("compiles placeholders after it has loaded the older module's lookups too", async () => {
+    const library = 'futurestore/lib/puppet_x/futurestore';
+    const loadBoth = `require '${node.agents.modules}/${library}/placeholders'
+      require '${unpackOlderModule()}/${library}/lookups'`;
+    await node.publish({ name: 'db1' });
+
+    const manifest = `file { "$d/name": content => futurestore::placeholder('shared/name') }`;
+    const { output } = await node.applyWith(loadBoth, manifest).ended;
+    expect(node.read('name'), output).toBe('db1');
   });
 });
