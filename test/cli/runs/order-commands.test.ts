@@ -111,6 +111,15 @@ test('reboot --check takes no node down until the check has succeeded on the pre
     expect((await runCommand(['reboot', 'web*', ...wrong], { client: cluster.client })).code).toBe(2);
 });
 
+test('reboot --check reboots no node whose sandbox would refuse the check', async () => {
+  const web1 = nodeRecordOf({ takes: ['reboot', 'command'], sandboxed: ['command'] });
+  const cluster = new FakeCluster({ web1 });
+  const refused = await runCommand(['reboot', 'web1', '--check', 'is-ready'], { client: cluster.client });
+  expect(refused.stderr).toMatch(/check of step reboot could not run: web1 refuses command .*in_sandbox/);
+  expect([refused.code, cluster.matching('plans/*/runs/*')]).toEqual([2, []]);
+  expect((await runCommand(['reboot', 'web1'], { client: cluster.client })).code).toBe(0);
+});
+
 test('rerun repeats the last work of each node', async () => {
   const cluster = new FakeCluster({ web1: web, web2: web });
   await runCommand(['run', 'web*', '--agent', '--tags', 'a,b', '--noop'], { client: cluster.client });

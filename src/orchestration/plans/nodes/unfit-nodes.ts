@@ -6,7 +6,7 @@
  */
 import type { KnownNode } from '../language/nodes.ts';
 import { nodeNamesText } from './node-names.ts';
-import { knowsKind, type NodeRecord, type NodeRecords } from './node-record.ts';
+import { knowsKind, sandboxProblem, type NodeRecord, type NodeRecords } from './node-record.ts';
 import type { Step } from '../plan.ts';
 import {
   hasOwnSignature,
@@ -35,7 +35,10 @@ const neededKinds = (steps: readonly Step[]): ReadonlyMap<WorkKind, ReadonlySet<
 
 /** Why some target would never do its work. Undefined if all targets accept it. */
 export const unfitNodesProblem = (steps: readonly Step[], records: NodeRecords): string | undefined =>
-  unsignedProblem(steps, records) ?? settingsProblem(steps, records) ?? kindsProblem(steps, records);
+  unsignedProblem(steps, records) ??
+  settingsProblem(steps, records) ??
+  kindsProblem(steps, records) ??
+  sandboxedCheckProblem(steps, records);
 
 const nodesWhere = (
   nodes: Iterable<string>,
@@ -58,6 +61,24 @@ const kindsProblem = (steps: readonly Step[], records: NodeRecords): string | un
       return `the relay on ${nodeNamesText(outdated)} is too old for ${kind} orders: update it, and add ${kind} to "orders: { take: […] }" in its profile`;
     if (refusing.size > 0)
       return `${nodeNamesText(refusing)} ${refusing.size === 1 ? 'does' : 'do'} not accept ${kind} orders: add ${kind} to "orders: { take: […] }" in the relay's profile, and restart the relay`;
+  }
+  return undefined;
+};
+
+/**
+ * Finds targets that would restart or reboot, and then refuse the check. If the sandbox rules out the work itself, the node refuses that
+ * order with the same advice, and stays untouched.
+ */
+const sandboxedCheckProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
+  for (const { name, work, check, targets } of steps) {
+    if (check === undefined) continue;
+    const { kind } = check.work;
+    const [node] = nodesWhere(
+      targets,
+      records,
+      (record) => record?.sandboxed?.includes(kind) === true && !record.sandboxed.includes(work.kind),
+    );
+    if (node !== undefined) return `the check of step ${name} could not run: ${sandboxProblem(node, [kind])}`;
   }
   return undefined;
 };
