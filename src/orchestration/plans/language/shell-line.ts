@@ -32,6 +32,7 @@ const isShell = programMatcher(`${shells} su runuser flock`);
 const isSu = programMatcher('su runuser');
 const isSsh = programMatcher('ssh');
 const sshOptionWithValue = /^-[46AaCfGgKkMNnqsTtVvXxYy]*[BbcDEeFIiJLlmOoPpQRSWw]$/;
+const sshFlagsOrEnd = /^-(?:[46AaCfGgKkMNnqsTtVvXxYy]+|-)$/;
 /** `-c`, also after other flags as in `-ec`. */
 const scriptOption = /^-[a-z]*c$/;
 
@@ -165,7 +166,9 @@ const sshOperands = (words: readonly string[]): readonly string[] => {
   const hostAt = words.findIndex(
     (word, index) => !word.startsWith('-') && !sshOptionWithValue.test(words[index - 1] ?? ''),
   );
-  return hostAt < 0 ? [] : words.slice(hostAt);
+  if (hostAt < 0) return [];
+  // ssh also reads options after the host, as in `ssh db1 -- "$command"`.
+  return words.slice(hostAt).filter((word) => !sshFlagsOrEnd.test(word));
 };
 
 /** Whether the value's word has nothing else in it, except perhaps a pair of quotes. */

@@ -179,6 +179,8 @@ test.each([
   ]),
   'timeout 60 ssh -o "ProxyCommand=nc §" db1',
   'timeout 60 ssh §',
+  'timeout 60 ssh db1 -- deploy -v "§"',
+  'timeout 60 ssh db1 -o "§" uptime',
   'sudo -u app bash <<END\ndeploy §\nEND',
   'sudo su - app <<END\ndeploy §\nEND',
   'command eval deploy §',
@@ -194,6 +196,7 @@ test.each([
   ['sh -c "§"', 'sh -c "a | b"'],
   ["ssh db1 '§'", "ssh db1 'a | b'"],
   ["timeout 60 ssh -t -p 22 db1 '§'", "timeout 60 ssh -t -p 22 db1 'a | b'"],
+  ["timeout 60 ssh db1 -t -- '§'", "timeout 60 ssh db1 -t -- 'a | b'"],
 ])('a parameter that is a whole command stays one: %j', (template, line) => {
   expect(lineOf(template, 'a | b')).toBe(line);
 });
