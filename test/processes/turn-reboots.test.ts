@@ -216,6 +216,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     await takeOn('db2', '--', 'true');
     const output = await applied;
     expect([log(), await state()], output).toEqual(['other\ndrain-and-boot\n', 'free']);
+    expect(output.match(/\w+(?=\]: not executed, because its conditions)/g), output).toEqual(['outdated']);
   });
 
   // Promise: puppet-guarded-restarts
@@ -229,7 +230,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
       ${guard("Exec['late', 'idle', 'dry']", "timeout => '1s'")}`,
     );
     expect(output).toMatch(/Exec\[late\].*could not acquire turn/);
-    expect(output).not.toMatch(/^Error.*Exec\[(idle|dry)\]/m);
+    expect(output).not.toMatch(/^Error.*Exec\[(idle|dry)\]|not executed, because/m);
     expect([log(), await state()], output).toEqual(['', 'free']);
   });
 

@@ -19,7 +19,8 @@ module PuppetX
         @turns = {}
         @started = Set.new
         @finished = Set.new.compare_by_identity
-        # The execs whose command has started.
+        # The execs whose conditions were met before the wait, and those whose command has started.
+        @due = Set.new.compare_by_identity
         @executed = Set.new.compare_by_identity
         # Guard => the resources that have rebooted the machine in its turn, or may have.
         @reboots = {}
@@ -43,7 +44,8 @@ module PuppetX
       def needs_of(resource)
         return [] if around(resource).empty? || @run.skipped?(resource)
 
-        guards = command_due?(resource) ? around(resource) : wanted_by(resource)
+        @due << resource if command_due?(resource)
+        guards = @due.include?(resource) ? around(resource) : wanted_by(resource)
         guards.any? { |guard| refusal(guard) } ? [] : guards.map { |guard| LateNeed.of(@turns[guard]) }
       end
 
@@ -92,6 +94,7 @@ module PuppetX
       def applied(resource)
         @applying = nil
         @finished << resource
+        explain_idle(resource) if @due.include?(resource) && !@executed.include?(resource)
         @turns.select { |_, turn| turn.open? }.each_key do |guard|
           # A reboot resource acts only when Puppet exits, so such a turn stays open until the end of the run.
           next update_reboot(guard, resource) if @going_down.key?(guard)
@@ -143,6 +146,15 @@ module PuppetX
         (named?(resource) || Reboots.possible?(resource)) && resource.check_all_attributes
       rescue StandardError
         false
+      end
+
+      # A condition that consumes what it tests, such as a flag file, would otherwise lose the command without a trace.
+      def explain_idle(exec)
+        status = @run.transaction.resource_status(exec)
+        return if status.failed? || status.skipped?
+
+        exec.notice('not executed, because its conditions were met before the wait for the turn, but not after it. ' \
+                    'onlyif and unless run twice, so they must change nothing')
       end
 
       # A turn that the node has kept is resumed by the first of its resources.
