@@ -126,7 +126,7 @@ describe('the record of a run', () => {
 
   test('may have fields of later versions only in a result', () => {
     expect(problemOf({ ...run, mood: 1 })).toBe(
-      'the run has an unknown field "mood"; valid fields are plan, noop, skip, resumes, requesters, untilMs, publication',
+      'the run has an unknown field "mood"; valid fields are plan, noop, skip, beside, resumes, requesters, untilMs, publication',
     );
     expect(readPlanResult(Buffer.from(JSON.stringify({ ...result, mood: 1, cause: null })))).toEqual({
       ok: true,
