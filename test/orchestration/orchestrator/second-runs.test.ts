@@ -304,6 +304,22 @@ steps:
     expect(site.working(first, second, third)).toEqual(['web2', '', '']);
   });
 
+  test.each([
+    ['a step with a limit', limited('fetch'), 1],
+    ['a loop', loop, 2],
+  ])('repairs that node also through %s above', async (_, above, orders) => {
+    const update = '{ name: update, command: update, targets: $nodes, turn: web }';
+    const site = await Site.begin(planOf(plain('probe', 'db1'), above, update));
+    const failed = await site.start({ parameters: { nodes: 'web1' } });
+    await site.finish(failed, 1 + orders);
+    await site.finish(failed, 1, 'failed');
+    const first = await site.start({ parameters: { nodes: 'web2' } });
+    await site.finish(first, 1 + orders);
+    const second = await site.start({ parameters: { nodes: 'web1' } });
+    await site.finish(second, 2 + orders);
+    expect(site.working(first)).toEqual(['web2']);
+  });
+
   test('is ahead of a resume of the first', async () => {
     const site = await Site.begin(planOf(plain('probe', 'db1'), loop));
     const [first, second] = [await site.start(), await site.start()];

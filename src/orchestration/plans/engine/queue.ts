@@ -71,7 +71,7 @@ export const unlimitedAmong = (run: PlanRun, steps: readonly Step[]): ReadonlySe
 
 /**
  * The one exception to the wait. If a run ahead needs a turn that a node has kept after a failure, the two runs would wait for each other.
- * So the waiting run may work on that node, which already counts as down, and do the unlimited steps above.
+ * So the waiting run may work on that node, which already counts as down, and do the steps above: the limited ones only on that node.
  */
 export const repairsFor = (
   { run, id }: Pick<RunFacts, 'run' | 'id'>,
@@ -103,5 +103,7 @@ export const repairsFor = (
   const firstRepair = outerSteps.findIndex(({ step }) => freeNodes.has(step.name));
   if (firstRepair < 0) return {};
   const above = outerSteps.slice(0, firstRepair).flatMap(({ step }) => (step.always === true ? [] : step));
+  const repaired = new Set([...freeNodes.values()].flatMap((nodes) => [...nodes]));
+  for (const { name } of above) freeNodes.set(name, repaired);
   return { freeSteps: unlimitedAmong(run, above), freeNodes };
 };
