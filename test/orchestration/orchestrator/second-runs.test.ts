@@ -23,6 +23,7 @@ import {
   writeOrderResult,
   writePlanRun,
 } from '../../../src/orchestration/plans/index.ts';
+import { questionKey } from '../../../src/protocol/keys/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { textOf } from './support/plan-cluster.ts';
 import { PublishingCluster, requesterPolicies } from './support/publishing.ts';
@@ -432,6 +433,22 @@ describe('a run that has waited', () => {
     expect(site.working(second, resumed)).toEqual(['web1', '']);
     await site.finish(second, 2);
     expect(site.working(resumed)).toEqual(['web2']);
+  });
+
+  test('only for the orders of a run that was cancelled before its start continues, like any new start', async () => {
+    const site = await Site.begin(planOf(limited('update')));
+    const first = await site.start();
+    const { id: _id, future: _future, ...run } = site.cluster.runs[0] ?? expect.unreachable();
+    const { plans } = site.cluster;
+    // The leader pauses after this decision, and then finds the cancellation and the start together.
+    await site.cluster.act(startPlan(site.admin, { plan: 'other', parameters: { nodes: 'db1' } }));
+    await plans.until('the other run has its order', () => plans.nodes.orders.length > 1);
+    const cancelled = JSON.stringify({ outcome: 'cancelled', steps: [] });
+    await plans.write([resolveOperation(planResultKey('deploy', first.run), cancelled)]);
+    await plans.write([resolveOperation(planRunKey('deploy', 'next'), textOf(writePlanRun(run)))]);
+    await site.pass();
+    expect(plans.nodes.futures.has(questionKey('deploy', 'next', 'update'))).toBe(true);
+    expect(site.working({ plan: 'deploy', run: 'next' })).toEqual(['web1']);
   });
 
   test('continues if the first has tolerated the failure', async () => {

@@ -191,14 +191,17 @@ export class RunQueue {
    * warned at its start, so it stops only for what has happened since, as while it waited for an approval.
    */
   #halfWayObstacles(run: Contender, facts: RunFacts, nowMs: number): readonly LeftHalfWay[] | undefined {
-    const hasWaited = facts.place?.waitsForRun !== undefined;
+    const awaited = facts.place?.waitsForRun;
     const known = this.#reads.get(run);
-    if (known !== undefined)
-      return known.left?.filter(
-        ({ outcome, endedAtMs }) => outcome !== 'ok' && (hasWaited || endedAtMs >= facts.startedAtMs),
-      );
+    if (known !== undefined) {
+      const isNews = ({ endedAtMs }: LeftHalfWay): boolean => endedAtMs >= facts.startedAtMs;
+      // A start right after a cancellation only waits until the leader has ended that run's orders, which does not count.
+      const hasWaited =
+        awaited !== undefined && !known.left?.some((one) => one.run === awaited && !isNews(one));
+      return known.left?.filter((one) => one.outcome !== 'ok' && (hasWaited || isNews(one)));
+    }
     const { driver, store, loadedRuns, hasRunEndedSince } = this.#context;
-    const mustRead = hasWaited || hasRunEndedSince(facts.plan, run.records.run?.revision ?? 0);
+    const mustRead = awaited !== undefined || hasRunEndedSince(facts.plan, run.records.run?.revision ?? 0);
     const read: { left?: readonly LeftHalfWay[] } = mustRead ? {} : { left: [] };
     this.#reads.set(run, read);
     if (!mustRead) return [];
