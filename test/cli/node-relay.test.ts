@@ -12,6 +12,8 @@ import { fakeClient, temporaryDirectory } from './support/command.ts';
 interface Node {
   /** After how many pauses of the command the relay listens. Absent: never. */
   readonly listensAfter?: number;
+  /** After how many pauses it has reached a server. */
+  readonly connectsAfter?: number;
   /** systemd has a job that starts the relay. */
   readonly isStarting?: boolean;
   /** Other work of the node is using the turn. */
@@ -22,6 +24,7 @@ interface Node {
 
 const wayOn = async ({
   listensAfter,
+  connectsAfter = 0,
   isStarting = false,
   isBusy = false,
   options = {},
@@ -30,9 +33,9 @@ const wayOn = async ({
   const directory = temporaryDirectory();
   const [profile, socket] = [join(directory.path, 'relay.yaml'), join(directory.path, 'relay.sock')];
   for (const file of [profile, join(directory.path, 'other.yaml')]) writeFileSync(file, '');
-  const relay = createServer((_, response) => response.end('{}'));
-  onTestFinished(() => (relay.close(), directory.remove()));
   let [pauses, way] = [0, ''];
+  const relay = createServer((_, response) => response.end(`{"connected":${pauses >= connectsAfter}}`));
+  onTestFinished(() => (relay.close(), directory.remove()));
   const listenIfDue = async (): Promise<void> => {
     if (pauses === listensAfter) await once(relay.listen(socket), 'listening');
   };
@@ -54,7 +57,7 @@ const wayOn = async ({
     if (isBusy) await environment.pause?.(1000).then(stoppedRelay.switchIfBack);
     way += ', leaving the release to the relay';
   };
-  await withTurnClient(environment as CommandEnvironment, options, 10_000, use, { profile, socket, boot });
+  await withTurnClient(environment as CommandEnvironment, options, 60_000, use, { profile, socket, boot });
   return `${way}, after ${pauses} s`;
 };
 
@@ -65,7 +68,10 @@ test.each<[Node, string]>([
   [{ listensAfter: 1, isBusy: true }, 'relay, after 1 s'],
   [{ isBusy: true }, 'servers, leaving the release to the relay, after 1 s'],
   [{}, 'servers, leaving the release to the relay, after 0 s'],
-  [{ isStarting: true }, 'servers, leaving the release to the relay, after 10 s'],
+  [{ isStarting: true }, 'servers, leaving the release to the relay, after 60 s'],
+  [{ listensAfter: 0, connectsAfter: 12 }, 'relay, after 12 s'],
+  [{ listensAfter: 30, connectsAfter: 42, isStarting: true }, 'relay, after 42 s'],
+  [{ listensAfter: 0, connectsAfter: Infinity }, 'servers, leaving the release to the relay, after 20 s'],
   [{ listensAfter: 0, options: { profile: 'other.yaml' } }, 'servers, after 0 s'],
   [{ listensAfter: 0, options: { tokenFile: 'token' } }, 'servers, after 0 s'],
   [{ listensAfter: 0, variables: { FUTURESTORE_SOCKET: '/other.sock' } }, '/other.sock, after 0 s'],

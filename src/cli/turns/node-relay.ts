@@ -1,6 +1,6 @@
 /**
  * Finds the relay for a `futurestore turn` that would connect with the relay's own profile. Only the relay can end a turn after a reboot,
- * so the command uses it whenever it runs.
+ * so the command prefers it. Without any server, it must still fail as with a profile, or cron jobs would pile up and a boot could hang.
  */
 import { systemBoot } from '../../orchestration/processes/index.ts';
 import type { Boot } from '../../orchestration/processes/index.ts';
@@ -9,20 +9,23 @@ import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment, FuturesClient } from '../command/environment.ts';
 import { locateProfile } from '../command/profile-location.ts';
 import { relayProfilePath, relaySocketPath } from '../command/profile-places.ts';
+import type { RelayStatus } from '../command/relay-client.ts';
 import { requestJson } from '../command/relay-http.ts';
 
 const relayUnit = 'futurestore-relay.service';
 const pollMs = 500;
+/** Longer than the relay's pause between two attempts to connect. */
+const connectionWaitMs = 20_000;
 
-const responds = (socket: string): Promise<boolean> =>
+const stateOf = (socket: string): Promise<'connected' | 'connecting' | 'down'> =>
   requestJson(socket, { method: 'GET', path: '/v1/status', timeoutMs: 5000 }).then(
-    () => true,
-    () => false,
+    (status) => ((status as RelayStatus).connected ? 'connected' : 'connecting'),
+    () => 'down',
   );
 
-/** The node has a relay, which did not respond when the command started. */
+/** The node has a relay, which was down or offline when the command started. */
 export interface StoppedRelay {
-  /** Throws if it responds now, so that the command starts over through it. Only for a command that has not got its turn. */
+  /** Throws if it is connected now, so that the command starts over through it. Only for a command that has not got its turn. */
   readonly switchIfBack: () => Promise<void>;
 }
 
@@ -34,18 +37,23 @@ interface InstalledRelay {
   readonly boot: Boot;
 }
 
-/** A program of the boot can precede the relay, so this waits while systemd is about to start it. */
-const isRunning = async (
+/** A program of the boot can precede the relay, so this waits while systemd is about to start it, and briefly while it connects. */
+const isUsable = async (
   environment: CommandEnvironment,
   { socket, boot }: InstalledRelay,
   patienceMs: number,
 ): Promise<boolean> => {
   const giveUpAtMs = environment.now() + patienceMs;
+  let respondsSinceMs: number | undefined;
   for (;;) {
     // Read first, because the job can finish between the two questions.
     const isAboutToStart = (await boot.jobs()).some(({ unit }) => unit === relayUnit);
-    if (await responds(socket)) return true;
-    if (!isAboutToStart || environment.now() >= giveUpAtMs) return false;
+    const state = await stateOf(socket);
+    if (state === 'connected') return true;
+    const nowMs = environment.now();
+    const isWorthWaiting =
+      state === 'down' ? isAboutToStart : nowMs - (respondsSinceMs ??= nowMs) < connectionWaitMs;
+    if (!isWorthWaiting || nowMs >= giveUpAtMs) return false;
     await environment.pause(pollMs);
   }
 };
@@ -63,9 +71,9 @@ export const withTurnClient = async (
     (await relaySocket(environment, options)) === undefined &&
     locateProfile(options.profile, environment) === installed.profile;
   if (!usesRelayProfile) return withFuturesClient(environment, options, (client) => use(client));
-  if (!(await isRunning(environment, installed, patienceMs))) {
+  if (!(await isUsable(environment, installed, patienceMs))) {
     const switchIfBack = async (): Promise<void> => {
-      if (await responds(installed.socket)) throw new RelayIsBack();
+      if ((await stateOf(installed.socket)) === 'connected') throw new RelayIsBack();
     };
     try {
       return await withFuturesClient(environment, options, (client) => use(client, { switchIfBack }));
