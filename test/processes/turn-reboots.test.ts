@@ -205,7 +205,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
   // Promise: puppet-guarded-restarts
   test('an exec in guards waits for the turn without a refresh, while the run does other work', async () => {
     await takeOn('db2', '--', 'false');
-    const script = exec('script', standIn('drain-and-boot'), "onlyif => '/bin/true'");
+    const script = exec('script', standIn('drain-and-boot'), '');
     const outdated = exec('outdated', standIn('outdated'), `creates => '${own('done')}'`);
     // Only this unrelated work lets the other node release the turn.
     const other = exec('other', standIn('other', `touch ${own('done')}`), '');
@@ -216,21 +216,26 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     await takeOn('db2', '--', 'true');
     const output = await applied;
     expect([log(), await state()], output).toEqual(['other\ndrain-and-boot\n', 'free']);
-    expect(output.match(/\w+(?=\]: not executed, because its conditions)/g), output).toEqual(['outdated']);
+  });
+
+  test("a guarded exec's condition runs once, so it may consume what it tests", async () => {
+    writeFileSync(own('flag'), '');
+    const script = exec('script', standIn('script'), `onlyif => '/bin/rm ${own('flag')}'`);
+    const output = await apply(script + guard("Exec['script']"));
+    expect([log(), await state()], output).toEqual(['script\n', 'free']);
   });
 
   // Promise: puppet-guarded-restarts
-  test('an exec in guards does not run without the turn, even if its condition changes, and asks only if it must run', async () => {
+  test('an exec in guards does not run without the turn, and asks only if it must run', async () => {
     await takeOn('db2', '--', 'false');
-    const secondTime = `test -e ${own('asked')} || ! touch ${own('asked')}`;
     const output = await apply(
-      `${exec('late', standIn('late'), `onlyif => '${secondTime}', provider => shell`)}
+      `${exec('late', standIn('late'), "onlyif => '/bin/true'")}
       ${exec('idle', standIn('idle'), "onlyif => '/bin/false'")}
       ${exec('dry', standIn('dry'), 'noop => true')}
       ${guard("Exec['late', 'idle', 'dry']", "timeout => '1s'")}`,
     );
     expect(output).toMatch(/Exec\[late\].*could not acquire turn/);
-    expect(output).not.toMatch(/^Error.*Exec\[(idle|dry)\]|not executed, because/m);
+    expect(output).not.toMatch(/^Error.*Exec\[(idle|dry)\]/m);
     expect([log(), await state()], output).toEqual(['', 'free']);
   });
 

@@ -19,8 +19,7 @@ module PuppetX
         @turns = {}
         @started = Set.new
         @finished = Set.new.compare_by_identity
-        # The execs whose conditions were met before the wait, and those whose command has started.
-        @due = Set.new.compare_by_identity
+        # The execs whose command has started.
         @executed = Set.new.compare_by_identity
         # Guard => the resources that have rebooted the machine in its turn, or may have.
         @reboots = {}
@@ -44,8 +43,7 @@ module PuppetX
       def needs_of(resource)
         return [] if around(resource).empty? || @run.skipped?(resource)
 
-        @due << resource if command_due?(resource)
-        guards = @due.include?(resource) ? around(resource) : wanted_by(resource)
+        guards = command_due?(resource) ? around(resource) : wanted_by(resource)
         guards.any? { |guard| refusal(guard) } ? [] : guards.map { |guard| LateNeed.of(@turns[guard]) }
       end
 
@@ -94,7 +92,6 @@ module PuppetX
       def applied(resource)
         @applying = nil
         @finished << resource
-        explain_idle(resource) if @due.include?(resource) && !@executed.include?(resource)
         @turns.select { |_, turn| turn.open? }.each_key do |guard|
           # A reboot resource acts only when Puppet exits, so such a turn stays open until the end of the run.
           next update_reboot(guard, resource) if @going_down.key?(guard)
@@ -138,23 +135,15 @@ module PuppetX
         @turns.keys.any? { |guard| guard.names?(resource) }
       end
 
-      # Whether an exec is going to run its command without a refresh. Its conditions are evaluated early, so that the run can do other
-      # work while it waits. Puppet evaluates them again in the turn. If this misses a command, `admit_command` waits on the spot.
+      # Whether an exec is going to run its command without a refresh. If that is known early, the run can do other work while it waits.
+      # Otherwise `admit_command` waits on the spot. `onlyif` and `unless` may have effects, so they are left to Puppet, which runs them once.
       def command_due?(resource)
         return false if resource.type != :exec || resource.noop? || LateResource.of(resource)
+        return false if resource[:onlyif] || resource[:unless]
 
         (named?(resource) || Reboots.possible?(resource)) && resource.check_all_attributes
       rescue StandardError
         false
-      end
-
-      # A condition that consumes what it tests, such as a flag file, would otherwise lose the command without a trace.
-      def explain_idle(exec)
-        status = @run.transaction.resource_status(exec)
-        return if status.failed? || status.skipped?
-
-        exec.notice('not executed, because its conditions were met before the wait for the turn, but not after it. ' \
-                    'onlyif and unless run twice, so they must change nothing')
       end
 
       # A turn that the node has kept is resumed by the first of its resources.
