@@ -25,7 +25,7 @@ describe('turn', () => {
     const port = store.port('a');
     let looks = 0;
     const client = {
-      state: { kind: 'connected', server: { serverName: 'server-1', principal: 'puppet:db1' } },
+      state: { kind: 'connected', server: { serverName: 'server-1', principal: 'puppet:da1' } },
       clock: () => Promise.resolve(nowMs),
       get: (key: string) => {
         if (!key.endsWith('/why')) return port.get(key);
@@ -60,7 +60,7 @@ describe('turn', () => {
   test('says once why it waits, runs the command, and gives the turn back', async () => {
     const { client, store } = slowly('db2 has the turn');
     const { code, stderr } = await runCommand(['turn', 't', '--at-most', '2', '--', 'true'], { client });
-    expect([code, stderr]).toEqual([0, 'futurestore: db1 waits for its turn of t: db2 has the turn\n']);
+    expect([code, stderr]).toEqual([0, 'futurestore: da1 waits for its turn of t: db2 has the turn\n']);
     expect(store.keys).toEqual([]);
   });
 
@@ -68,7 +68,7 @@ describe('turn', () => {
     const { code, stdout } = await runCommand(['turn', 't', '--json', '--', 'false'], {
       client: slowly().client,
     });
-    expect([code, JSON.parse(stdout)]).toEqual([1, { turn: 't', node: 'db1', status: 'kept', exitCode: 1 }]);
+    expect([code, JSON.parse(stdout)]).toEqual([1, { turn: 't', node: 'da1', status: 'kept', exitCode: 1 }]);
   });
 
   test('keeps no turn for a command that cannot be started', async () => {
@@ -134,14 +134,14 @@ describe('turn', () => {
         ? Promise.reject(new FuturestoreError('INVALID_ARGUMENT', 'action must be "status", …'))
         : Promise.resolve({ state: 'held' });
     };
-    const client = { identify: () => Promise.resolve('puppet:db1'), turn };
+    const client = { identify: () => Promise.resolve('puppet:da1'), turn };
     const { code } = await runCommand(['turn', 't', '--reboot', '--', 'true'], { client });
     expect([code, bodies.at(-1)]).toMatchObject([0, { action: 'release', after_reboot: true }]);
   });
 
   test('fails when its relay has not answered for --relay-patience, and says so', async () => {
     const client = {
-      identify: () => Promise.resolve('puppet:db1'),
+      identify: () => Promise.resolve('puppet:da1'),
       turn: () => Promise.reject(new SocketError('UNAVAILABLE', 'the relay cannot be reached')),
     };
     const { code, stderr } = await runCommand(['turn', 't', '--relay-patience', '30s', '--', 'true'], {
@@ -157,7 +157,7 @@ describe('turn', () => {
     const { client, store } = slowly();
     const older = {
       ...client,
-      identify: () => Promise.resolve('puppet:db1'),
+      identify: () => Promise.resolve('puppet:da1'),
       turn: () => Promise.reject(new FuturestoreError('NOT_FOUND', 'there is no /v1/turn here')),
     };
     const { code, calls } = await runCommand(['turn', 't', '--', 'false'], { client: older });
@@ -189,7 +189,7 @@ describe('turn', () => {
 
   test('does not wait in silence if no server grants turns', async () => {
     const { stderr } = await runCommand(['turn', 't', '--', 'true'], { client: slowly(undefined, 6).client });
-    expect(stderr.split('\n')[0]).toBe('futurestore: db1 waits for its turn of t: the request is queued');
+    expect(stderr.split('\n')[0]).toBe('futurestore: da1 waits for its turn of t: the request is queued');
     expect(stderr).toMatch(
       /no server has answered the request: if the leader runs an older release, upgrade it/,
     );
@@ -199,7 +199,7 @@ describe('turn', () => {
     [['turn', 'a/b', '--', 'true'], 'not a valid turn name'],
     [['turn', 'a', '--at-most', '0', '--', 'true'], '--at-most'],
     [['turn', 'a'], 'command'],
-    [['turns', '--release', 'db1', '--reason', 'x'], '--release requires the name of the turn'],
+    [['turns', '--release', 'da1', '--reason', 'x'], '--release requires the name of the turn'],
   ])('%j is refused', async (line, problem) => {
     const { code, stderr } = await runCommand(line, { client: {} });
     expect([code, stderr]).toEqual([2, expect.stringContaining(problem)]);
@@ -237,29 +237,29 @@ describe('turns', () => {
 
   test('shows who holds up the others, and what to do', async () => {
     const { client } = listing(
-      ...turn('db1', 'resolved', failed),
+      ...turn('da1', 'resolved', failed),
       ...turn('db2', 'pending', { state: 'pending' }),
     );
     const { stdout } = await runCommand(['turns'], { client });
     expect(stdout.split('\n')).toEqual([
       'TURN    NODE  STATUS          FOR  DETAIL',
-      'galera  db1   keeps its turn  1m   Exec[ok] failed',
-      'galera  db2   waits           1m   db1 has the turn; Exec[ok] failed',
-      expect.stringMatching(/^To do: Fix db1 .*futurestore turns galera --release db1 --reason TEXT$/),
+      'galera  da1   keeps its turn  1m   Exec[ok] failed',
+      'galera  db2   waits           1m   da1 has the turn; Exec[ok] failed',
+      expect.stringMatching(/^To do: Fix da1 .*futurestore turns galera --release da1 --reason TEXT$/),
       '',
     ]);
     const json = JSON.parse((await runCommand(['turns', '--json'], { client })).stdout) as object;
     expect(json).toMatchObject({
       turns: [
-        { node: 'db1', status: 'keeps its turn' },
+        { node: 'da1', status: 'keeps its turn' },
         { node: 'db2', atMost: 1 },
       ],
     });
   });
 
   test('releases a node only with a reason, and one that is using its turn only with --force', async () => {
-    const { client, operations } = listing(...turn('db1', 'resolved', { state: 'pending' }));
-    const release = ['turns', 'galera', '--release', 'db1'];
+    const { client, operations } = listing(...turn('da1', 'resolved', { state: 'pending' }));
+    const release = ['turns', 'galera', '--release', 'da1'];
     expect((await runCommand(release, { client })).stderr).toContain('--reason');
     expect((await runCommand([...release, '--reason', 'gone'], { client })).stderr).toContain('--force');
     expect(operations).toEqual([]);
@@ -267,11 +267,11 @@ describe('turns', () => {
     expect(operations).toMatchObject([
       {
         kind: 'reject',
-        key: turnGrantedKey('db1', 'galera'),
+        key: turnGrantedKey('da1', 'galera'),
         supersede: true,
         rejection: { message: 'gone' },
       },
-      { kind: 'delete', key: turnAtWorkKey('db1', 'galera') },
+      { kind: 'delete', key: turnAtWorkKey('da1', 'galera') },
     ]);
     const other = await runCommand(['turns', 'galera', '--release', 'db9', '--reason', 'x'], { client });
     expect([other.code, other.stderr]).toEqual([

@@ -11,7 +11,7 @@ import {
 } from '../../src/protocol/waiting/index.ts';
 import { keys, TurnStore } from '../support/turn-store.ts';
 
-const request = { node: 'db1', turn: 't', atMost: 1 };
+const request = { node: 'da1', turn: 't', atMost: 1 };
 const step = { atMost: 1, run: 'r1', step: 's' };
 
 describe.each([

@@ -1,4 +1,7 @@
-/** The turn `t` of node db1 in a store that can fail at each request. */
+/**
+ * The turn `t` of node da1 in a store that can fail at each request. No test with real relays may use that name: the command finds their
+ * orders in /proc, and waits for them.
+ */
 import { FutureRejectedError, type TurnPort } from '../../src/client/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import type { Future, Operation, OperationResult } from '../../src/protocol/index.ts';
@@ -13,10 +16,10 @@ import type { RequestedTurn } from '../../src/protocol/waiting/index.ts';
 import { FutureMap } from './future-map.ts';
 
 export const keys = {
-  request: turnKey('db1', 't'),
-  granted: turnGrantedKey('db1', 't'),
-  atWork: turnAtWorkKey('db1', 't'),
-  plan: turnPlanKey('db1', 't'),
+  request: turnKey('da1', 't'),
+  granted: turnGrantedKey('da1', 't'),
+  atWork: turnAtWorkKey('da1', 't'),
+  plan: turnPlanKey('da1', 't'),
 };
 
 export class TurnStore {
@@ -29,8 +32,8 @@ export class TurnStore {
 
   get view(): RequestedTurn {
     const [request, granted, atWork, plan] = Object.values(keys).map((key) => this.map.get(key));
-    if (granted === undefined) throw new Error('db1 has not asked for the turn');
-    return { node: 'db1', turn: 't', request, granted, atWork, plan };
+    if (granted === undefined) throw new Error('da1 has not asked for the turn');
+    return { node: 'da1', turn: 't', request, granted, atWork, plan };
   }
 
   get keys(): readonly string[] {
@@ -38,7 +41,7 @@ export class TurnStore {
   }
 
   apply(operations: readonly Operation[], session?: string): void {
-    const principal = session === undefined ? 'orchestrator' : 'agents:db1';
+    const principal = session === undefined ? 'orchestrator' : 'agents:da1';
     const next = this.map.write(operations, { principal, ...(session !== undefined && { session }) });
     if (!(next instanceof FutureMap)) throw new FuturestoreError(next.code, next.message);
     this.map = next;
