@@ -122,7 +122,10 @@ test("a colleague's retry with the same idempotency key finds the first run", as
   const start = async (actor: string) =>
     (await asJob(github('mapped', actor), undefined, { 'idempotency-key': '7' })).json;
   const { run } = await start('bea-codes');
-  const warnings = [expect.stringContaining(`has already started run ${run}`)];
+  // The warnings also name the unfinished runs of other tests.
+  const warnings: unknown = expect.arrayContaining([
+    expect.stringContaining(`has already started run ${run}`),
+  ]);
   expect(await start('cyborg')).toEqual({ plan: 'deploy', run, warnings });
 });
 
