@@ -122,11 +122,14 @@ test("a colleague's retry with the same idempotency key finds the first run", as
   const start = async (actor: string) =>
     (await asJob(github('mapped', actor), undefined, { 'idempotency-key': '7' })).json;
   const { run } = await start('bea-codes');
-  // The warnings also name the unfinished runs of other tests.
-  const warnings: unknown = expect.arrayContaining([
+  const { warnings, ...retried } = await start('cyborg');
+  expect(retried).toEqual({ plan: 'deploy', run });
+  // Other tests leave unfinished runs, which a start names.
+  const isAboutOtherRun = (text: string): boolean =>
+    /^run \S+ of this plan has not finished on web1/.test(text) && !text.includes(String(run));
+  expect((warnings as string[]).filter((text) => !isAboutOtherRun(text))).toEqual([
     expect.stringContaining(`has already started run ${run}`),
   ]);
-  expect(await start('cyborg')).toEqual({ plan: 'deploy', run, warnings });
 });
 
 test('only the requests of a rule with actors have the field that an older leader refuses, and its jobs cannot omit it', async () => {
