@@ -471,6 +471,82 @@ describe('a run that has waited', () => {
     expect(site.working(third)).toEqual(['web1']);
   });
 
+  /** The first run has muted and been approved, after the second has failed on web1. */
+  const stopAfterPreparing = async (site: Site): Promise<readonly [RunAddress, RunAddress]> => {
+    const [first, second] = [await site.start(), await site.start()];
+    for (const run of [first, second]) await site.finish(run, 1);
+    await site.approve(second);
+    await site.finish(second, 1);
+    await site.approve(first);
+    await site.cancel(second);
+    return [first, second];
+  };
+
+  test('cleans up what it has prepared before it stops, also under a new leader', async () => {
+    const site = await Site.begin(planOf(plain('mute', 'db1'), ask, loop, cleanup('db1')), 3);
+    const [first, second] = await stopAfterPreparing(site);
+    expect(site.working(first)).toEqual(['db1']);
+    // The node is repaired, but the rollout must not follow its own cleanup.
+    const repair = await site.cluster.act(resumeRun(site.admin, second, { beside: true }));
+    await site.approve(repair);
+    await site.finish(repair, 1);
+    await site.cluster.plans.loseLeader();
+    await site.pass(5000);
+    expect(site.working(first)).toEqual(['db1']);
+    await site.finish(first, 1);
+    expect(await stopOf(site, first)).toBe(`${second.run} has left web1`);
+    expect((await site.status(first)).steps.at(-1)).toMatchObject({ name: 'clear', status: 'changed' });
+    await site.cancel(repair);
+    const resumed = await site.cluster.act(resumeRun(site.admin, first));
+    await site.approve(resumed);
+    await site.finish(resumed, 5);
+    expect((await site.status(resumed)).outcome).toBe('ok');
+  });
+
+  test('names a cleanup that is a loop, which would take other nodes out', async () => {
+    const undo = '{ name: undo, plan: one, for_each: { node: web2 }, always: true }';
+    const site = await Site.begin(planOf(plain('mute', 'db1'), ask, loop, undo, cleanup('db1')));
+    const [first] = await stopAfterPreparing(site);
+    expect(site.working(first)).toEqual(['db1']);
+    await site.finish(first, 1);
+    expect((await site.status(first)).cause).toMatch(
+      /half-way, .*; the cleanup undo did not run to the end$/,
+    );
+  });
+
+  test('does not clean up after a mere approval', async () => {
+    const site = await Site.begin(planOf(ask, loop, cleanup('db1')));
+    const [first, second] = [await site.start(), await site.start()];
+    await site.approve(second);
+    await site.approve(first);
+    await site.cancel(second);
+    expect(await stopOf(site, first)).toBe(`${second.run} has left web1`);
+  });
+
+  test('finishes a repair that sleeps between its tries, and cleans up', async () => {
+    const update = limited('update', ', turn: web, max_failures: 1, tries: 2, try_sleep: 6s');
+    const site = await Site.begin(planOf(limited('drain'), update, cleanup('web2')));
+    const failed = await site.start({ parameters: { nodes: 'web1' } });
+    await site.finish(failed, 1);
+    await site.finish(failed, 1, 'failed');
+    await site.pass(6000);
+    await site.finish(failed, 1, 'failed');
+    await site.finish(failed, 1);
+    const first = await site.start({ parameters: { nodes: 'web2' } });
+    await site.finish(first, 1);
+    const second = await site.start({ parameters: { nodes: 'web1' } });
+    await site.finish(second, 1);
+    await site.finish(second, 1, 'failed');
+    await site.cancel(first);
+    expect(site.working(second)).toEqual(['']);
+    await site.pass(6000);
+    expect(site.working(second)).toEqual(['web1']);
+    await site.finish(second, 1);
+    expect(site.working(second)).toEqual(['web2']);
+    await site.finish(second, 1);
+    expect(await stopOf(site, second)).toBe(`${first.run} has left web2`);
+  });
+
   test('stops although a run that was on the node earlier has ended later', async () => {
     const site = await Site.begin(planOf(limited('canary'), ask, plain('report', 'db1')));
     const first = await site.start({ parameters: { nodes: 'web1' } });

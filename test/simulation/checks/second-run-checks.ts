@@ -2,7 +2,7 @@
  * Judges the runs of one plan together, by their orders. If two runs share a node:
  * - Their orders never interleave or overlap, except that others may go while a run waits for its approval.
  * - The older one goes first, unless one of them has an approval.
- * - If one ends with that node drained while the other is queued, the other gives no order.
+ * - If one ends with that node drained while the other is queued, the other gives no order, except to clean up after those it has given.
  *
  * Dry runs, runs with `beside`, and runs that may repair a node with a kept turn are exempt. In the plans of `fleet/second-runs.ts`, the
  * steps `late…` follow the approval, and so does the cleanup.
@@ -99,7 +99,8 @@ export class SecondRunChecks {
     const intruder = run.intruders.get(stretch);
     if (intruder !== undefined)
       fail('second runs', `${intruder} was given between ${key} and the order before it`);
-    if (!run.intruders.has(stretch)) this.#judgeDrainedNodes(run, key);
+    const cleansUp = run.intruders.size > 0 && /\/cleanup[^/]*$/.test(key);
+    if (!run.intruders.has(stretch) && !cleansUp) this.#judgeDrainedNodes(run, key);
     run.intruders.set(stretch, undefined);
     const others = [...this.#runs.values()].filter((other) => other !== run && !other.isExempt);
     const rivals = others.filter(({ nodes }) => nodes.some((node) => run.nodes.includes(node)));

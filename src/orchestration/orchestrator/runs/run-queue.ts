@@ -10,7 +10,9 @@
  */
 import {
   areRivals,
+  cleanupsMissedByCancelling,
   failedResult,
+  isAtWork,
   isQueued,
   placeRenewedEachMs,
   repairsFor,
@@ -124,7 +126,8 @@ export class RunQueue {
     // A new run has waited since its start, even if no server was leading then.
     const isNew = before === undefined && stage === 'queued' && rival !== undefined && run.mayStorePlace;
     const sinceMs = before?.sinceMs ?? (isNew ? stored.startedAtMs : nowMs);
-    const base = { rank: rankOf(run), waitedMs: (before?.waitedMs ?? 0) + Math.max(0, nowMs - sinceMs) };
+    const waitedMs = (before?.waitedMs ?? 0) + Math.max(0, nowMs - sinceMs);
+    const base = { rank: rankOf(run), waitedMs, stoppedFor: before?.stoppedFor };
     const place: QueuePlace =
       rival === undefined
         ? { state: 'going', ...base }
@@ -149,14 +152,18 @@ export class RunQueue {
       return { decision: engine({ ...facts, hold }), ...(!isStored && { place }) };
     }
     if (stage === 'going') return { decision };
-    const obstacles = this.#halfWayObstacles(run, stored, nowMs);
+    const obstacles = base.stoppedFor === undefined ? this.#halfWayObstacles(run, stored, nowMs) : [];
     if (obstacles === undefined) return undefined;
     const [obstacle] = obstacles;
     if (obstacle === undefined) return before === undefined ? { decision } : { decision, place };
     // A node that the run is repairing must not be left half-way too.
-    const held = engine({ ...facts, hold: { run: obstacle.run } });
-    if (held.orders.length > 0 || hasOpenOrders(facts, nowMs)) return { decision: held };
-    return { decision: { ...noWrites, result: failedResult(stored, stoppedForHalfWayNodes(obstacles)) } };
+    const held = { ...facts, hold: { run: obstacle.run } };
+    if (isAtWork(held, nowMs)) return { decision: engine(held) };
+    const stoppedFor = stoppedForHalfWayNodes(obstacles);
+    // A repair, or the steps before an approval, may have prepared something.
+    if (run.mayStorePlace && cleanupsMissedByCancelling(held).length > 0)
+      return { decision: noWrites, place: { ...place, stoppedFor } };
+    return { decision: { ...noWrites, result: failedResult(stored, stoppedFor) } };
   }
 
   /** Call it after each round of decisions, and when runs have been loaded. */

@@ -1,10 +1,10 @@
 /**
- * Cleanups are the steps with `always`. If one is unfinished at the plan's timeout, the run does not end at once: all other steps are
- * stopped, and the cleanups then get some more time.
+ * Cleanups are the steps with `always`. If one is unfinished at the plan's timeout, or when the queue stops a run that has done some work,
+ * the run does not end at once: all other steps are stopped, and the cleanups then get some more time.
  */
 import { parseStepName } from '../loops.ts';
 import type { Step } from '../plan.ts';
-import type { StateFacts } from './facts.ts';
+import type { StateFacts, Stop } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import type { ResolvedNeed, RunState, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
@@ -17,19 +17,18 @@ export const cleanupTimeMs = 3_600_000;
 const hasOpenOrder = ({ outcome, attempt, next, status }: TargetState): boolean =>
   outcome === undefined && attempt > 0 && next === undefined && status !== 'sleeping';
 
-/** The step's state after the plan's timeout. A target with an open order remains unfinished until the run has ended that order. */
-export const stoppedByTimeout = (
-  { run }: StateFacts,
-  prepared: PreparedStep,
-  state: StepState,
-): StepState => {
+/** Beside a half-way node, not even a loop that is a cleanup may take other nodes out of service. */
+export const stopOfLoop = ({ stop }: StateFacts, { always }: Step): Stop | undefined =>
+  always === true && stop?.outcome === 'timed_out' ? undefined : stop;
+
+/** The step's state after the stop. A target with an open order remains unfinished until the run has ended that order. */
+export const stoppedBy = (stop: Stop, prepared: PreparedStep, state: StepState): StepState => {
   const { step, needs, withheldBy, hasStarted, outcome, loop } = state;
   if (step.always === true || outcome !== undefined || loop !== undefined) return state;
-  const reason = words.planTimedOut(run.plan.timeoutMs);
   const states = state.targets.list.map((target): TargetState => {
     if (target.outcome !== undefined || hasOpenOrder(target)) return target;
     const { attempt, sinceMs, runs, last } = target;
-    return { status: 'timed_out', outcome: 'timed_out', reason, attempt, sinceMs, runs, last };
+    return { status: stop.outcome, ...stop, attempt, sinceMs, runs, last };
   });
   const stopped = {
     step,
@@ -40,17 +39,20 @@ export const stoppedByTimeout = (
     targets: new TargetStates(prepared, states),
   };
   if (states.length > 0) return { ...stopped, ...summarizeStep(prepared, states) };
-  return { ...stopped, hasStarted, outcome: 'timed_out', reason };
+  return { ...stopped, hasStarted, ...stop };
 };
 
 /**
- * For a cleanup in a sub-plan, once its needs have ended: the reason if the window or the timeout has kept that sub-plan from starting. The
+ * For a cleanup in a sub-plan, once its needs have ended: the reason if the window or a stop has kept that sub-plan from starting. The
  * steps of a sub-plan share the start of their names. If they are all cleanups, the whole sub-plan is a cleanup of the plan around it.
  */
 export const whySubPlanNeverStarted = (
   { name }: Step,
   needs: readonly ResolvedNeed[],
+  stop: Stop | undefined,
 ): string | undefined => {
+  const isStopped = ({ outcome, reason = '' }: StepState | TargetState): boolean =>
+    outcome === 'timed_out' || reason === words.windowClosed || reason === stop?.reason;
   const above = needs.map(({ state }) => state).filter(({ step }) => step.always !== true);
   const path = parseStepName(name).shared.split('.');
   for (let depth = path.length - 1; depth > 0; depth -= 1) {
@@ -59,12 +61,9 @@ export const whySubPlanNeverStarted = (
     if (siblings.length === 0) continue;
     const targets = siblings.flatMap((sibling) => sibling.targets.list);
     const isUntouched = targets.every(
-      ({ attempt, outcome }) => attempt === 0 && (outcome === 'skipped' || outcome === 'timed_out'),
+      (target) => target.attempt === 0 && (target.outcome === 'skipped' || isStopped(target)),
     );
-    const stopped = [...siblings, ...targets].find(
-      ({ outcome, reason }) => outcome === 'timed_out' || reason === words.windowClosed,
-    );
-    return isUntouched ? stopped?.reason : undefined;
+    return isUntouched ? [...siblings, ...targets].find(isStopped)?.reason : undefined;
   }
   return undefined;
 };

@@ -19,7 +19,7 @@ import { OrderBuilder, purposeOf, type NewOrder } from './order-builder.ts';
 import { preparedRun } from './prepared-run.ts';
 import { placeRenewedEachMs } from './queue-place.ts';
 import { rerunWaitChanges, type RerunWaitChange } from './rerun-waits.ts';
-import { interruptedResult, resultOf } from './result.ts';
+import { failedResult, interruptedResult, resultOf } from './result.ts';
 import type { UnclaimedOrder } from './rolling.ts';
 import { failsPlan, isBlockedByWindow } from './rules.ts';
 import { isInProgress, runStateAt, runStateOf, timeoutAtMs } from './run-state.ts';
@@ -81,6 +81,12 @@ export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decis
   if (result !== undefined) return cleanUpFinishedRun(facts, result);
   const state = runStateAt(facts, nowMs);
   if (state.problem !== undefined) return finishWith(resultOf(state, 'failed', state.problem));
+  const stoppedFor = facts.place?.stoppedFor;
+  if (stoppedFor !== undefined) {
+    const isOver = unfinishedCleanups(state).length === 0 || nowMs >= lastMomentOf(facts, nowMs);
+    if (isOver) return finishWith(failedResult(facts, stoppedFor));
+    return advanceRun(facts, state, { nowMs, leaderSinceMs });
+  }
 
   const { currentSteps } = state;
   const { timeoutMs } = run.plan;

@@ -57,6 +57,8 @@ export interface QueuePlace {
   readonly waitsForRun?: string | undefined;
   /** With `aside`: how many orders the run had. More show that a leader without the queue has let it continue. */
   readonly orderCount?: number | undefined;
+  /** The cause with which the run will fail after its cleanups. It is stored, because the rollout must not continue once they have begun. */
+  readonly stoppedFor?: string | undefined;
 }
 
 /** A waiting run starts no target, except those that are listed as free. */
@@ -75,11 +77,17 @@ export interface StateFacts extends Pick<
 > {
   /** Set once the run's maintenance window, in which it may start work, has passed. */
   readonly window?: ClosedWindow | undefined;
-  /** Set once the plan's timeout has passed, if the run continues for its cleanups. */
-  readonly isTimedOut?: boolean;
+  /** Set if the run continues only for its cleanups. */
+  readonly stop?: Stop | undefined;
   readonly orders: Pick<RunFacts['orders'], 'get'>;
   readonly approvals: Pick<RunFacts['approvals'], 'get'>;
   readonly rerunWaits?: Pick<ReadonlyMap<string, RerunWait>, 'get'>;
+}
+
+/** How the unfinished steps end: `timed_out` at the plan's timeout, and `cancelled` if the queue stops the run for a half-way node. */
+export interface Stop {
+  readonly outcome: 'timed_out' | 'cancelled';
+  readonly reason: string;
 }
 
 /** `closing`: the window has passed, and targets that had started are finishing. `closed`: they are done, and the rest are skipped. */

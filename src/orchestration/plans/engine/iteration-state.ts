@@ -35,11 +35,8 @@ interface FinishedIteration {
 const finishedIterations = new WeakMap<PreparedIteration, FinishedIteration>();
 
 /** All that the state of a finished iteration depends on, apart from orders. */
-const otherFactsOf = (
-  { isTimedOut, approvals, rerunWaits }: StateFacts,
-  { steps }: PreparedIteration,
-): string => {
-  let text = isTimedOut === true ? 'timed out' : '';
+const otherFactsOf = ({ stop, approvals, rerunWaits }: StateFacts, { steps }: PreparedIteration): string => {
+  let text = stop?.outcome ?? '';
   for (const { step } of steps)
     if (step.targets.length === 0)
       text += JSON.stringify([approvals.get(step.name), rerunWaits?.get(step.name)]);

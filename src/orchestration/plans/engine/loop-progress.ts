@@ -6,6 +6,7 @@
  * leader finds the same nodes inside, and an approval that is given in advance lets no node overtake.
  */
 import { isOk } from '../orders/order.ts';
+import { stopOfLoop } from './cleanups.ts';
 import type { StateFacts } from './facts.ts';
 import { passedOverNodes, type PassedOver } from './passed-over.ts';
 import { iterationState, idleSteps, type IterationState, type StatesOf } from './iteration-state.ts';
@@ -21,7 +22,6 @@ import {
   unchangedState,
   waitingState,
 } from './unstarted-targets.ts';
-import * as words from './words.ts';
 
 interface LoopContext {
   /** The state of all nodes, if the earlier steps keep the whole loop from starting. */
@@ -111,7 +111,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
     return state.target.outcome === undefined;
   });
 
-  const isTimedOut = facts.isTimedOut === true && step.always !== true;
+  const stop = stopOfLoop(facts, step);
   let blockedState: TargetState | undefined;
   for (const iteration of stillQueued) {
     // A half-way node needs no further slot, and comes before all others in the queue.
@@ -120,7 +120,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
       const running = counts.running + (iteration.halfWay === undefined ? left.slots : 0);
       const admission = admissionOf(step, { ...counts, running }, facts.window);
       if (admission.kind === 'never') blockedState = skippedState(admission.reason);
-      else if (isTimedOut) blockedState = skippedState(words.planTimedOut(facts.run.plan.timeoutMs));
+      else if (stop !== undefined) blockedState = skippedState(stop.reason);
       else if (admission.kind === 'later') blockedState = waitingState(admission.reason);
     }
     if (blockedState === undefined) include(iteration, stateOf(iteration));

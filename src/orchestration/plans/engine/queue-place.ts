@@ -24,6 +24,7 @@ const schema = object({
   sinceMs: optional(integerFromZero),
   waitsForRun: optional(text),
   orderCount: optional(integerFromZero),
+  stoppedFor: optional(text),
 });
 
 type StoredPlace = { readonly [Field in keyof QueuePlace]?: QueuePlace[Field] | undefined };

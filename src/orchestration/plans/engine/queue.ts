@@ -12,6 +12,7 @@ import type { Hold, RunFacts } from './facts.ts';
 import { preparedRun } from './prepared-run.ts';
 import { rolloutsOf } from './rollouts.ts';
 import { concurrencyOf } from './rules.ts';
+import { isInProgress, runStateAt } from './run-state.ts';
 
 interface Membership {
   readonly nodes: ReadonlySet<string>;
@@ -59,6 +60,12 @@ export const areRivals = (
   overlaps.set(one.run, known.set(other.run, overlap));
   return overlap;
 };
+
+/** Whether a waiting run has work to finish, such as a repair that sleeps before its next try. An approval outside a loop is no work. */
+export const isAtWork = (facts: RunFacts, nowMs: number): boolean =>
+  runStateAt(facts, nowMs).currentSteps.some(
+    (state) => isInProgress(state) && (state.asks === undefined || state.step.iteration !== undefined),
+  );
 
 /** The names of those steps that are neither loops nor limited. */
 export const unlimitedAmong = (run: PlanRun, steps: readonly Step[]): ReadonlySet<string> => {

@@ -31,7 +31,7 @@ export const interruptedResult = (
 ): PlanResult => resultOf(state, outcome, withMissedCleanups(cause, missedCleanups(state)));
 
 const missedCleanups = (state: RunState): readonly string[] =>
-  state.currentSteps.some(({ hasStarted }) => hasStarted)
+  state.currentSteps.some(({ step, hasStarted }) => hasStarted && step.work.kind !== 'approve')
     ? unfinishedCleanups(state).map(({ name }) => name)
     : [];
 

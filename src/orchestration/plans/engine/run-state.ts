@@ -10,8 +10,8 @@ import { tallyText } from '../approvals/tally.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
 import { isLoop } from '../loops.ts';
 import { isNodeWork, type Condition, type Step } from '../plan.ts';
-import { stoppedByTimeout, whySubPlanNeverStarted } from './cleanups.ts';
-import type { RunFacts, StateFacts } from './facts.ts';
+import { stoppedBy, whySubPlanNeverStarted } from './cleanups.ts';
+import type { RunFacts, StateFacts, Stop } from './facts.ts';
 import { excludedLoop, loopProgress } from './loop-progress.ts';
 import { fateInExcludedLoop } from './passed-over.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
@@ -55,18 +55,24 @@ type Clock = Pick<RunFacts, 'run' | 'startedAtMs' | 'place'>;
 export const timeoutAtMs = ({ run, startedAtMs, place }: Clock, nowMs: number): number =>
   startedAtMs + run.plan.timeoutMs + (place?.waitedMs ?? 0) + Math.max(0, nowMs - (place?.sinceMs ?? nowMs));
 
+const stopAt = (facts: Clock, nowMs: number): Stop | undefined => {
+  if (facts.place?.stoppedFor !== undefined) return { outcome: 'cancelled', reason: words.besideHalfWayNode };
+  if (nowMs < timeoutAtMs(facts, nowMs)) return undefined;
+  return { outcome: 'timed_out', reason: words.planTimedOut(facts.run.plan.timeoutMs) };
+};
+
 /** The state at the given cluster time. After `untilMs`, the run's maintenance window is over, and no more targets start. */
 export const runStateAt = (facts: StateFacts & Clock, nowMs: number): RunState => {
   const { untilMs = Infinity } = facts.run;
   const window = nowMs < untilMs ? undefined : 'closing';
   const { hasCleanups } = preparedRun(facts.run, facts.id);
   if (!hasCleanups) return runStateOf({ ...facts, window });
-  const isTimedOut = nowMs >= timeoutAtMs(facts, nowMs);
-  const state = runStateOf({ ...facts, window, isTimedOut });
+  const stop = stopAt(facts, nowMs);
+  const state = runStateOf({ ...facts, window, stop });
   // Cleanups wait until the steps above have ended, which the steps that the window blocks do only when it is `closed`.
   const isClosed =
     window !== undefined && !state.currentSteps.some((one) => one.step.always !== true && isInProgress(one));
-  return isClosed ? runStateOf({ ...facts, window: 'closed', isTimedOut }) : state;
+  return isClosed ? runStateOf({ ...facts, window: 'closed', stop }) : state;
 };
 
 export const runStateOf = (facts: StateFacts): RunState => {
@@ -90,7 +96,7 @@ const statesOf = (facts: StateFacts, steps: readonly PreparedStep[]): readonly S
     const state = stepStateOf(facts, prepared, earlier);
     earlier.set(
       prepared.step.name,
-      facts.isTimedOut === true ? stoppedByTimeout(facts, prepared, state) : state,
+      facts.stop === undefined ? state : stoppedBy(facts.stop, prepared, state),
     );
   }
   return [...earlier.values()];
@@ -118,7 +124,9 @@ const stepStateOf = (
   if (isSkipped) return excluded(words.skippedByOperator, 'skip');
   const inclusion = inclusionOf(step, earlier);
   const gates = new Gates(
-    inclusion.kind === 'unknown' ? waitsFor(words.waitsForStep(inclusion.step)) : cleanupGate(step, needs),
+    inclusion.kind === 'unknown'
+      ? waitsFor(words.waitsForStep(inclusion.step))
+      : cleanupGate(facts, step, needs),
     needs,
     queueGates(facts, step),
   );
@@ -156,11 +164,11 @@ const hasFailedPlan = (state: StepState | undefined): boolean =>
   state !== undefined && failsPlan(state.step, endOf(state));
 
 /** A cleanup waits for every target of the steps before it, even if it requires only its own targets to have succeeded. */
-const cleanupGate = (step: Step, needs: readonly ResolvedNeed[]): Gate => {
+const cleanupGate = ({ stop }: StateFacts, step: Step, needs: readonly ResolvedNeed[]): Gate => {
   if (step.always !== true) return open;
   const unfinished = needs.find(({ state }) => state.outcome === undefined);
   if (unfinished !== undefined) return waitsFor(words.waitsForStep(unfinished.state.step.name));
-  const reason = whySubPlanNeverStarted(step, needs);
+  const reason = whySubPlanNeverStarted(step, needs, stop);
   return reason === undefined ? open : { kind: 'closed', reason };
 };
 

@@ -133,6 +133,7 @@ export const stoppedForHalfWayNodes = (
   const left = runs.map(({ run, nodes }) => `run ${run} has left ${nodeNamesText(nodes)} half-way`);
   return `${left.join(', and ')}, perhaps out of service, so this run stopped before it took other nodes out: put them back in service or resume that run, and then resume this one`;
 };
+export const besideHalfWayNode = 'not started, because another run has left a node half-way';
 export const isAtStep = (step: string): string => `at step ${step}`;
 export const leftHalfWayAt = (step: string): string => `left half-way at step ${step}`;
 const repairByHand = 'put it back in service, and start a new run';

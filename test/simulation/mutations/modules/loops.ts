@@ -75,4 +75,21 @@ export const loopMutations: readonly Mutation[] = [
     replace: 'hasCleanups ? 0 * cleanupTimeMs : 0',
     relays: 'interrupted-loops',
   },
+  {
+    name: 'cleanup-loop-tries-all',
+    rule: 'A loop that is a cleanup stops at a failure, like any other loop.',
+    file: 'orchestration/plans/language/lockstep.ts',
+    find: 'loop: { ...content.loop, groups }',
+    replace:
+      'loop: { draft: { ...content.loop.draft, ...(pace.isCleanup && { maxFailures: 1000 }) }, groups }',
+    relays: 'interrupted-loops',
+  },
+  {
+    name: 'busy-controller-fails',
+    rule: 'No order fails for having waited behind its own run.',
+    file: 'orchestration/plans/engine/node-queues.ts',
+    find: 'if (count === 1) return newOrder;',
+    replace: 'if (count >= 1) return newOrder;',
+    relays: 'interrupted-loops',
+  },
 ];

@@ -37,6 +37,15 @@ export const secondRunMutations: readonly Mutation[] = [
     relays: 'second-runs',
   },
   {
+    name: 'stopped-run-does-not-clean-up',
+    rule: 'A run that stops for a half-way node cleans up after the work that it has done.',
+    file: queue,
+    find: 'cleanupsMissedByCancelling(held).length > 0',
+    replace: 'cleanupsMissedByCancelling(held).length < 0',
+    relays: 'second-runs',
+    likelySeed: 731_100_099,
+  },
+  {
     name: 'second-run-waits-for-ever',
     rule: 'A run that waits for another continues when that one has ended.',
     file: queue,
