@@ -15,6 +15,7 @@ import {
 import type { RunAddress } from '../../../src/orchestration/operations/index.ts';
 import {
   approvalKey,
+  confirmationWrite,
   orderResultKey,
   parsePlanOrOrderKey,
   planOfWork,
@@ -51,10 +52,10 @@ class Site {
     this.#texts = texts;
   }
 
-  static async begin(deploy: string, servers = 1): Promise<Site> {
+  static async begin(deploy: string, servers = 1, subPlan = one): Promise<Site> {
     const cluster = await PublishingCluster.begin({ servers });
     cluster.plans.nodes.behave = () => 'works';
-    return new Site(cluster, { deploy, other: deploy, one });
+    return new Site(cluster, { deploy, other: deploy, one: subPlan });
   }
 
   get admin() {
@@ -109,6 +110,11 @@ class Site {
 
   async approve({ plan, run }: RunAddress): Promise<void> {
     await this.cluster.plans.write([resolveOperation(approvalKey(plan, run, 'ask'), 'true')]);
+    await this.pass();
+  }
+
+  async refuse({ plan, run }: RunAddress, reason: string): Promise<void> {
+    await this.cluster.plans.write([confirmationWrite(approvalKey(plan, run, 'ask'), undefined, reason)]);
     await this.pass();
   }
 
@@ -503,8 +509,11 @@ describe('a run that has waited', () => {
     expect((await site.status(resumed)).outcome).toBe('ok');
   });
 
-  test('names a cleanup that is a loop, which would take other nodes out', async () => {
-    const undo = '{ name: undo, plan: one, for_each: { node: web2 }, always: true }';
+  test.each([
+    ['is a loop', '{ name: undo, plan: one, for_each: { node: web2 }, always: true }'],
+    ['has a limit', limited('undo', ', always: true')],
+    ['has a turn', '{ name: undo, command: undo, targets: web2, turn: web, always: true }'],
+  ])('names a cleanup that %s, and so would take other nodes out', async (_, undo) => {
     const site = await Site.begin(planOf(plain('mute', 'db1'), ask, loop, undo, cleanup('db1')));
     const [first] = await stopAfterPreparing(site);
     expect(site.working(first)).toEqual(['db1']);
@@ -512,6 +521,38 @@ describe('a run that has waited', () => {
     expect((await site.status(first)).cause).toMatch(
       /half-way, .*; the cleanup undo did not run to the end$/,
     );
+  });
+
+  test('names no cleanup of a loop that no node has entered', async () => {
+    const tidying = `${one}\n  - { name: tidy, command: tidy, targets: $node, always: true }`;
+    const site = await Site.begin(planOf(plain('mute', 'db1'), ask, loop, cleanup('db1')), 1, tidying);
+    const [first] = await stopAfterPreparing(site);
+    await site.finish(first, 1);
+    expect((await site.status(first)).cause).toMatch(/half-way, .* and then resume this one$/);
+  });
+
+  describe.each([
+    ['has prepared something', [plain('mute', 'db1')]],
+    ['asks first', []],
+  ])('and %s, but ends at its approval, cleans up and keeps its own cause', (_, above) => {
+    test.each([
+      ['a refusal', '', {}, 'failed', 'bad build'],
+      ['the timeout', 'timeout: 20s\n', {}, 'timed_out', 'did not finish within'],
+      ['the window', '', { windowMs: 20_000 }, 'timed_out', 'window'],
+    ])('after %s', async (end, timeout, options, outcome, cause) => {
+      const site = await Site.begin(
+        timeout + planOf(...above, ask, loop, cleanup('db1'), plain('tell', 'db1')),
+      );
+      const [first, second] = [await site.start(options), await site.start()];
+      for (const run of [first, second]) await site.finish(run, above.length);
+      await site.approve(second);
+      await site.finish(second, 1);
+      await site.cancel(second);
+      await (end === 'a refusal' ? site.refuse(first, cause) : site.pass(20_000));
+      expect(site.working(first)).toEqual(['db1']);
+      await site.finish(first, 1);
+      expect(await site.status(first)).toMatchObject({ outcome, cause: expect.stringContaining(cause) });
+    });
   });
 
   test('does not clean up after a mere approval', async () => {
@@ -523,15 +564,18 @@ describe('a run that has waited', () => {
     expect(await stopOf(site, first)).toBe(`${second.run} has left web1`);
   });
 
-  test('finishes a repair that sleeps between its tries, and cleans up', async () => {
+  test.each([
+    ['stops before its next step', [plain('report', 'db1')], 'failed'],
+    ['succeeds if that was all its work', [], 'ok'],
+  ])('finishes a repair that sleeps between its tries, cleans up, and %s', async (_, below, outcome) => {
     const update = limited('update', ', turn: web, max_failures: 1, tries: 2, try_sleep: 6s');
-    const site = await Site.begin(planOf(limited('drain'), update, cleanup('web2')));
+    const site = await Site.begin(planOf(limited('drain'), update, ...below, cleanup('web2')));
     const failed = await site.start({ parameters: { nodes: 'web1' } });
     await site.finish(failed, 1);
     await site.finish(failed, 1, 'failed');
     await site.pass(6000);
     await site.finish(failed, 1, 'failed');
-    await site.finish(failed, 1);
+    await site.finish(failed, below.length + 1);
     const first = await site.start({ parameters: { nodes: 'web2' } });
     await site.finish(first, 1);
     const second = await site.start({ parameters: { nodes: 'web1' } });
@@ -544,7 +588,8 @@ describe('a run that has waited', () => {
     await site.finish(second, 1);
     expect(site.working(second)).toEqual(['web2']);
     await site.finish(second, 1);
-    expect(await stopOf(site, second)).toBe(`${first.run} has left web2`);
+    expect((await site.status(second)).outcome).toBe(outcome);
+    if (outcome === 'failed') expect(await stopOf(site, second)).toBe(`${first.run} has left web2`);
   });
 
   test('stops although a run that was on the node earlier has ended later', async () => {

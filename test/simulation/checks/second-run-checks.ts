@@ -2,7 +2,7 @@
  * Judges the runs of one plan together, by their orders. If two runs share a node:
  * - Their orders never interleave or overlap, except that others may go while a run waits for its approval.
  * - The older one goes first, unless one of them has an approval.
- * - If one ends with that node drained while the other is queued, the other gives no order, except to clean up after those it has given.
+ * - If one ends with that node drained while the other is queued, the other gives no order, except to clean up after those that it, or a run that it resumes, has given.
  *
  * Dry runs, runs with `beside`, and runs that may repair a node with a kept turn are exempt. In the plans of `fleet/second-runs.ts`, the
  * steps `late…` follow the approval, and so does the cleanup.
@@ -20,6 +20,7 @@ interface Run {
   readonly nodes: readonly string[];
   readonly nodesWithTurn: readonly string[];
   readonly hasApproval: boolean;
+  readonly isResumed: boolean;
   readonly startRevision: number;
   /** By each stretch that has begun: the order that another run has given since, if any. */
   readonly intruders: Map<Stretch, string | undefined>;
@@ -30,11 +31,12 @@ interface Run {
 
 const textOf = ({ value = new Uint8Array() }: Future): string => new TextDecoder().decode(value);
 
-const runOf = (id: string, { plan, noop, beside }: PlanRun, startRevision: number): Run => ({
+const runOf = (id: string, { plan, noop, beside, resumes }: PlanRun, startRevision: number): Run => ({
   id,
   nodes: plan.steps.filter(({ iteration }) => iteration === undefined).flatMap(({ targets }) => targets),
   nodesWithTurn: plan.steps.filter(({ turn }) => turn !== undefined).flatMap(({ targets }) => targets),
   hasApproval: plan.steps.some(({ name }) => name === 'ask'),
+  isResumed: resumes !== undefined,
   startRevision,
   intruders: new Map(),
   openOrders: new Set(),
@@ -99,7 +101,7 @@ export class SecondRunChecks {
     const intruder = run.intruders.get(stretch);
     if (intruder !== undefined)
       fail('second runs', `${intruder} was given between ${key} and the order before it`);
-    const cleansUp = run.intruders.size > 0 && /\/cleanup[^/]*$/.test(key);
+    const cleansUp = (run.intruders.size > 0 || run.isResumed) && /\/cleanup[^/]*$/.test(key);
     if (!run.intruders.has(stretch) && !cleansUp) this.#judgeDrainedNodes(run, key);
     run.intruders.set(stretch, undefined);
     const others = [...this.#runs.values()].filter((other) => other !== run && !other.isExempt);

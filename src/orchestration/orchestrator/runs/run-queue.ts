@@ -14,6 +14,7 @@ import {
   failedResult,
   isAtWork,
   isQueued,
+  onlyCleansUp,
   placeRenewedEachMs,
   repairsFor,
   rolloutOfOrder,
@@ -152,7 +153,8 @@ export class RunQueue {
       return { decision: engine({ ...facts, hold }), ...(!isStored && { place }) };
     }
     if (stage === 'going') return { decision };
-    const obstacles = base.stoppedFor === undefined ? this.#halfWayObstacles(run, stored, nowMs) : [];
+    const mayStop = base.stoppedFor === undefined && !onlyCleansUp(facts, nowMs);
+    const obstacles = mayStop ? this.#halfWayObstacles(run, stored, nowMs) : [];
     if (obstacles === undefined) return undefined;
     const [obstacle] = obstacles;
     if (obstacle === undefined) return before === undefined ? { decision } : { decision, place };

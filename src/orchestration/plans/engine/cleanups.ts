@@ -6,6 +6,7 @@ import { parseStepName } from '../loops.ts';
 import type { Step } from '../plan.ts';
 import type { StateFacts, Stop } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
+import { isLimited } from './rules.ts';
 import type { ResolvedNeed, RunState, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
 import { TargetStates, type TargetState } from './target-state.ts';
@@ -17,14 +18,19 @@ export const cleanupTimeMs = 3_600_000;
 const hasOpenOrder = ({ outcome, attempt, next, status }: TargetState): boolean =>
   outcome === undefined && attempt > 0 && next === undefined && status !== 'sleeping';
 
-/** Beside a half-way node, not even a loop that is a cleanup may take other nodes out of service. */
-export const stopOfLoop = ({ stop }: StateFacts, { always }: Step): Stop | undefined =>
-  always === true && stop?.outcome === 'timed_out' ? undefined : stop;
+export const isPlainCleanup = (step: Step): boolean => step.always === true && !isLimited(step);
+
+/** Beside a half-way node, not even a cleanup may take other nodes out of service. */
+const continuesAfter = ({ outcome }: Stop, step: Step): boolean =>
+  outcome === 'timed_out' ? step.always === true : isPlainCleanup(step);
+
+export const stopOfLoop = ({ stop }: StateFacts, step: Step): Stop | undefined =>
+  stop !== undefined && continuesAfter(stop, step) ? undefined : stop;
 
 /** The step's state after the stop. A target with an open order remains unfinished until the run has ended that order. */
 export const stoppedBy = (stop: Stop, prepared: PreparedStep, state: StepState): StepState => {
   const { step, needs, withheldBy, hasStarted, outcome, loop } = state;
-  if (step.always === true || outcome !== undefined || loop !== undefined) return state;
+  if (continuesAfter(stop, step) || outcome !== undefined || loop !== undefined) return state;
   const states = state.targets.list.map((target): TargetState => {
     if (target.outcome !== undefined || hasOpenOrder(target)) return target;
     const { attempt, sinceMs, runs, last } = target;

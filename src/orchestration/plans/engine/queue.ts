@@ -5,13 +5,13 @@
  * The leader keeps the order (`orchestrator/runs/run-queue.ts`).
  */
 import { hasTurn, isWaiting, type TurnQueues } from '../../waits/index.ts';
-import { isLoop } from '../loops.ts';
-import { isNodeWork, type PlanRun, type Step } from '../plan.ts';
+import type { PlanRun, Step } from '../plan.ts';
 import { isAdHoc } from '../runs/run-title.ts';
+import { isPlainCleanup } from './cleanups.ts';
 import type { Hold, RunFacts } from './facts.ts';
 import { preparedRun } from './prepared-run.ts';
 import { rolloutsOf } from './rollouts.ts';
-import { concurrencyOf } from './rules.ts';
+import { isLimited } from './rules.ts';
 import { isInProgress, runStateAt } from './run-state.ts';
 
 interface Membership {
@@ -20,9 +20,6 @@ interface Membership {
 }
 
 const memberships = new WeakMap<PlanRun, Membership>();
-
-const isLimited = (step: Step): boolean =>
-  isLoop(step) || (isNodeWork(step.work) && concurrencyOf(step) < Infinity);
 
 const findMembership = ({ plan, noop, skip, beside }: PlanRun): Membership => {
   if (noop || isAdHoc(plan)) return { nodes: new Set(), isQueued: false };
@@ -65,6 +62,12 @@ export const areRivals = (
 export const isAtWork = (facts: RunFacts, nowMs: number): boolean =>
   runStateAt(facts, nowMs).currentSteps.some(
     (state) => isInProgress(state) && (state.asks === undefined || state.step.iteration !== undefined),
+  );
+
+/** Whether only cleanups without a limit are left, as after a refusal. Such a run takes no node out, so nothing has to stop it. */
+export const onlyCleansUp = (facts: RunFacts, nowMs: number): boolean =>
+  runStateAt(facts, nowMs).currentSteps.every(
+    ({ step, outcome }) => outcome !== undefined || isPlainCleanup(step),
   );
 
 /** The names of those steps that are neither loops nor limited. */

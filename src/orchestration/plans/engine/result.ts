@@ -3,7 +3,7 @@ import { shortened } from '../../../lib/values/index.ts';
 import { limits } from '../../../protocol/index.ts';
 import { isLoop, parseStepName } from '../loops.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
-import type { PlanResult, StepResult } from '../plan.ts';
+import type { PlanResult, Step, StepResult } from '../plan.ts';
 import { storedResultBytes } from '../records/plans.ts';
 import { unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
@@ -30,10 +30,16 @@ export const interruptedResult = (
   cause: string,
 ): PlanResult => resultOf(state, outcome, withMissedCleanups(cause, missedCleanups(state)));
 
-const missedCleanups = (state: RunState): readonly string[] =>
-  state.currentSteps.some(({ step, hasStarted }) => hasStarted && step.work.kind !== 'approve')
-    ? unfinishedCleanups(state).map(({ name }) => name)
-    : [];
+const iterationOf = ({ iteration }: Step): string => (iteration ? `${iteration.loop}@${iteration.node}` : '');
+
+/** A cleanup inside a loop is due only if work has started for its own node. */
+const missedCleanups = (state: RunState): readonly string[] => {
+  const work = state.currentSteps.filter(
+    ({ step, hasStarted }) => hasStarted && step.work.kind !== 'approve',
+  );
+  const due = new Set(work.flatMap(({ step }) => ['', iterationOf(step)]));
+  return unfinishedCleanups(state).flatMap((step) => (due.has(iterationOf(step)) ? step.name : []));
+};
 
 /** The names of the cleanups that a cancellation would prevent now. */
 export const cleanupsMissedByCancelling = (facts: RunFacts): readonly string[] =>
