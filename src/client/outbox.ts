@@ -72,7 +72,7 @@ export class Outbox {
     environment: ClientEnvironment,
     refuse: (pending: Pending, error: FuturestoreError) => void,
   ) {
-    this.window = new WriteWindow(() => environment.now());
+    this.window = new WriteWindow(environment);
     this.#session = session;
     this.#refuse = refuse;
   }

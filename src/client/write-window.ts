@@ -4,12 +4,21 @@
  *
  * The window is what the servers answer within the shortest `delayMs`, at the rate that was last measured. For example, with a delay of
  * 1.25 s it is 1.25 MB on a link of 1 MB/s. That keeps a link busy if its round trip is shorter than the delay.
+ *
+ * A program that blocks its event loop reads answers late, which makes the link look slow. So if all writes were answered during such a
+ * pause, they count as answered at its start.
  */
+import type { ClientEnvironment, TimerHandle } from './base/index.ts';
+
 const windowBytesMin = 32 * 1024;
 /** A server reads no more from one connection at once. */
 const windowBytesMax = 8 * 1024 * 1024;
 /** How far a measurement is extrapolated. Buffers can make a short burst look faster than the link is. */
 const growthMax = 4;
+/** Shorter pauses hardly distort a measurement. */
+const pauseMsMin = 200;
+
+type Clock = Pick<ClientEnvironment, 'now' | 'setTimer' | 'clearTimer'>;
 
 /** The latest answer, or the first write after a break. */
 interface Mark {
@@ -26,8 +35,16 @@ interface Flight {
   readonly since: Mark;
 }
 
+/** A time in which this process read no answers. */
+interface Pause {
+  readonly startMs: number;
+  readonly endMs: number;
+  /** The last write that was sent before it. */
+  readonly lastId: number;
+}
+
 export class WriteWindow {
-  readonly #now: () => number;
+  readonly #clock: Clock;
   /** How many callers have asked for each delay. */
   readonly #delays = new Map<number, number>();
   /** By request id. Writes that were sent without a limit are not tracked. */
@@ -35,9 +52,16 @@ export class WriteWindow {
   #unansweredBytes = 0;
   #mark: Mark = { answeredBytes: 0, sentAtMs: 0, answeredAtMs: 0 };
   #windowBytes = windowBytesMin;
+  #lastId = 0;
+  /** Runs while writes are tracked. A longer gap between its ticks is a pause. */
+  #ticker: TimerHandle;
+  #awakeAtMs = 0;
+  #pause: Pause | undefined;
+  /** What the last pause has shown of the link. The next few measurements still include that pause, so they must not undo it. */
+  #floor = { bytes: 0, untilMs: 0 };
 
-  constructor(now: () => number) {
-    this.#now = now;
+  constructor(clock: Clock) {
+    this.#clock = clock;
   }
 
   get isLimited(): boolean {
@@ -62,7 +86,12 @@ export class WriteWindow {
 
   sent(id: number, bytes: number, nowMs: number): void {
     if (!this.isLimited) return;
-    if (this.#flights.size === 0) this.#mark = { answeredBytes: 0, sentAtMs: nowMs, answeredAtMs: nowMs };
+    this.#noticePause(nowMs);
+    if (this.#flights.size === 0) {
+      this.#mark = { answeredBytes: 0, sentAtMs: nowMs, answeredAtMs: nowMs };
+      this.#tick();
+    }
+    this.#lastId = id;
     this.#flights.set(id, { bytes, sentAtMs: nowMs, since: this.#mark });
     this.#unansweredBytes += bytes;
   }
@@ -71,16 +100,26 @@ export class WriteWindow {
   answered(id: number): void {
     const flight = this.#flights.get(id);
     if (flight === undefined) return;
-    this.#flights.delete(id);
-    this.#unansweredBytes -= flight.bytes;
     const { bytes, sentAtMs, since } = flight;
-    const [answeredBytes, answeredAtMs] = [this.#mark.answeredBytes + bytes, this.#now()];
+    const [answeredBytes, answeredAtMs] = [this.#mark.answeredBytes + bytes, this.#clock.now()];
+    this.#noticePause(answeredAtMs);
+    this.#flights.delete(id);
+    this.#unansweredBytes -= bytes;
+    if (this.#flights.size === 0) this.#stopTicking();
     this.#mark = { answeredBytes, sentAtMs, answeredAtMs };
-    // Answers come in bursts. So the rate is that of the answers or of the sending, whichever is lower.
-    const elapsedMs = Math.max(answeredAtMs - since.answeredAtMs, sentAtMs - since.sentAtMs);
-    let growth = growthMax;
-    for (const delayMs of this.#delays.keys()) if (delayMs < growth * elapsedMs) growth = delayMs / elapsedMs;
-    const wantedBytes = (answeredBytes - since.answeredBytes) * growth;
+    const windowIfAnsweredAt = (atMs: number): number => {
+      // Answers come in bursts. So the rate is that of the answers or of the sending, whichever is lower.
+      const elapsedMs = Math.max(atMs - since.answeredAtMs, sentAtMs - since.sentAtMs);
+      let growth = growthMax;
+      for (const delayMs of this.#delays.keys())
+        if (delayMs < growth * elapsedMs) growth = delayMs / elapsedMs;
+      return (answeredBytes - since.answeredBytes) * growth;
+    };
+    const pause = this.#pause;
+    if (pause?.lastId === id && answeredAtMs < pause.endMs + pauseMsMin)
+      this.#floor = { bytes: windowIfAnsweredAt(pause.startMs), untilMs: answeredAtMs + pauseMsMin };
+    const floorBytes = answeredAtMs < this.#floor.untilMs ? this.#floor.bytes : 0;
+    const wantedBytes = Math.max(windowIfAnsweredAt(answeredAtMs), floorBytes);
     this.#windowBytes = Math.max(windowBytesMin, Math.min(wantedBytes, windowBytesMax));
   }
 
@@ -89,5 +128,25 @@ export class WriteWindow {
     this.#flights.clear();
     this.#unansweredBytes = 0;
     this.#windowBytes = windowBytesMin;
+    this.#floor = { bytes: 0, untilMs: 0 };
+    this.#stopTicking();
+  }
+
+  #noticePause(nowMs: number): void {
+    if (this.#flights.size > 0 && nowMs - this.#awakeAtMs > pauseMsMin)
+      this.#pause = { startMs: this.#awakeAtMs, endMs: nowMs, lastId: this.#lastId };
+    this.#awakeAtMs = nowMs;
+  }
+
+  #tick(): void {
+    this.#ticker = this.#clock.setTimer(pauseMsMin / 2, () => {
+      this.#noticePause(this.#clock.now());
+      this.#tick();
+    });
+  }
+
+  #stopTicking(): void {
+    if (this.#ticker !== undefined) this.#clock.clearTimer(this.#ticker);
+    this.#ticker = undefined;
   }
 }
