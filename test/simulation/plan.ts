@@ -286,8 +286,10 @@ export interface ScriptedRun {
   readonly atMs: number;
   /** How long its maintenance window stays open. Absent: it has none. */
   readonly windowMs?: number;
-  /** As in a plan file. Each step targets all nodes. */
+  /** As in a plan file. Each step but a loop targets all nodes. */
   readonly steps: readonly Readonly<Record<string, unknown>>[];
+  /** The steps of the plan `one`, for a step with `for_each`. */
+  readonly loopSteps?: readonly Readonly<Record<string, unknown>>[];
 }
 
 /** Nodes with relays that carry out plans (fleet/). */

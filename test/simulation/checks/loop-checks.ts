@@ -45,7 +45,9 @@ export class LoopChecks {
   admitted(log: RunLog, { key }: LoggedOrder): void {
     const failed = log.failedNodesOf(this.#loop);
     const unnoticed = this.#judge.decidesAtOnce ? 0 : this.#concurrency - 1;
-    if (failed.length > (this.#loop.maxFailures ?? 0) + unnoticed)
+    // No plan's text tolerates more than one node or half of them, whatever the compiler has made of it.
+    const tolerated = Math.min(this.#loop.maxFailures ?? 0, Math.max(1, this.#loop.targets.length / 2));
+    if (failed.length > tolerated + unnoticed)
       this.#judge.fail('max_failures of loops', `${key} is ordered after ${failed.join(', ')} failed`);
   }
 

@@ -56,9 +56,13 @@ export class ResumeChecks {
       (one) => !known.has(one) && log.ordersIn(loop.name, one).length > 0,
     );
     const wasTaken = log.orders.some(({ step }) => step.iteration?.node === node);
-    // A node has no order while it waits for an approval.
-    const asks = iterationOf(log.run.plan, loop.name, node).some(({ work }) => work.kind === 'approve');
-    if (!wasTaken && !asks && newcomers.length >= (loop.concurrency ?? 1))
+    const slots = loop.concurrency ?? 1;
+    // A node has no order while it waits for an approval, or for its turn while others use the loop's other slots.
+    const steps = iterationOf(log.run.plan, loop.name, node);
+    const mayWait = steps.some(
+      ({ work, turn }) => work.kind === 'approve' || (turn !== undefined && slots > 1),
+    );
+    if (!wasTaken && !mayWait && newcomers.length >= slots)
       this.#judge.fail(
         'half-way nodes',
         `${key} is ordered after ${newcomers.join(', ')}, although ${node} was left half-way`,

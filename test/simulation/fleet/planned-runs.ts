@@ -158,11 +158,19 @@ export class PlannedRuns {
     this.#open = undefined;
   }
 
-  async #runScripted({ atMs, steps, windowMs }: ScriptedRun, nodes: readonly KnownNode[]): Promise<void> {
+  async #runScripted(
+    { atMs, steps, loopSteps, windowMs }: ScriptedRun,
+    nodes: readonly KnownNode[],
+  ): Promise<void> {
     const { time, operations } = this.#world;
     await pause(time, this.#operator.life, Math.max(0, atMs - time.nowMs));
     const plan = compiled(
-      { [planName]: { steps: steps.map((step) => ({ ...step, targets: '$nodes' })) } },
+      {
+        [planName]: {
+          steps: steps.map((step) => ('for_each' in step ? step : { ...step, targets: '$nodes' })),
+        },
+        one: { parameters: { node: { type: 'String' } }, steps: loopSteps },
+      },
       nodes,
     );
     const id = this.#nextId();

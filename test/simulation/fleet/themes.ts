@@ -240,7 +240,32 @@ const interruptedLoops = (random: Random): Theme => ({
   })),
 });
 
-/** The same faults, while several people start one plan. */
+/** Orders wait behind long work of their own run, for longer than their `begin_within`. */
+const busyNodes = (): Theme => ({
+  workload: {
+    atMs: startMs,
+    steps: [
+      { name: 'long', command: endlessCommand, timeout: '30s' },
+      { name: 'drain', command: safeCommand, require: [], concurrency: 1, begin_within: '10s' },
+    ],
+  },
+  aloneMs: 45_000,
+});
+
+/** A loop with `always` fails on each node that it takes. */
+const failingCleanupLoop = (): Theme => ({
+  workload: {
+    atMs: startMs,
+    steps: [
+      { name: 'update', command: safeCommand },
+      { name: 'back', plan: 'one', for_each: { node: '$nodes' }, always: true },
+    ],
+    loopSteps: [{ name: 'downgrade', command: endlessCommand, targets: '$node', timeout: '1s' }],
+  },
+  aloneMs: 15_000,
+});
+
+/** The faults of `interruptedLoops`, while several people start one plan. */
 const secondRuns = (random: Random): Theme => ({
   ...interruptedLoops(random),
   workload: { atMs: startMs, steps: [{ name: 'all', command: safeCommand }] },
@@ -264,6 +289,8 @@ const themes = {
   'forgotten-orders': forgottenOrders,
   'late-claims': lateClaims,
   'interrupted-loops': interruptedLoops,
+  'busy-nodes': busyNodes,
+  'failing-cleanup-loop': failingCleanupLoop,
   'second-runs': secondRuns,
   'slow-boots': slowBoots,
 } satisfies Record<string, (random: Random) => Theme>;

@@ -82,7 +82,7 @@ export const loopMutations: readonly Mutation[] = [
     find: 'loop: { ...content.loop, groups }',
     replace:
       'loop: { draft: { ...content.loop.draft, ...(pace.isCleanup && { maxFailures: 1000 }) }, groups }',
-    relays: 'interrupted-loops',
+    relays: 'failing-cleanup-loop',
   },
   {
     name: 'busy-controller-fails',
@@ -90,6 +90,6 @@ export const loopMutations: readonly Mutation[] = [
     file: 'orchestration/plans/engine/node-queues.ts',
     find: 'if (count === 1) return newOrder;',
     replace: 'if (count >= 1) return newOrder;',
-    relays: 'interrupted-loops',
+    relays: 'busy-nodes',
   },
 ];
