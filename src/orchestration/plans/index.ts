@@ -40,7 +40,7 @@ export { resumedRun } from './engine/resume.ts';
 export { unknownResultProblem } from './engine/unknown-results.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
-export { areRivals, isAtWork, isQueued, nodesOfRun, onlyCleansUp, repairsFor } from './engine/queue.ts';
+export { areRivals, isAtWork, isEnding, isQueued, nodesOfRun, repairsFor } from './engine/queue.ts';
 export {
   awaitedRunIn,
   placeRenewedEachMs,

@@ -532,17 +532,20 @@ describe('a run that has waited', () => {
   });
 
   describe.each([
-    ['has prepared something', [plain('mute', 'db1')]],
-    ['asks first', []],
-  ])('and %s, but ends at its approval, cleans up and keeps its own cause', (_, above) => {
+    ['has prepared something', [plain('mute', 'db1')], cleanup('db1')],
+    ['asks first', [], cleanup('db1')],
+    [
+      'has a cleanup with a limit',
+      [],
+      '{ name: clear, command: clear, targets: db1, concurrency: 1, always: true }',
+    ],
+  ])('and %s, but ends at its approval, cleans up and keeps its own cause', (_, above, clear) => {
     test.each([
       ['a refusal', '', {}, 'failed', 'bad build'],
       ['the timeout', 'timeout: 20s\n', {}, 'timed_out', 'did not finish within'],
       ['the window', '', { windowMs: 20_000 }, 'timed_out', 'window'],
     ])('after %s', async (end, timeout, options, outcome, cause) => {
-      const site = await Site.begin(
-        timeout + planOf(...above, ask, loop, cleanup('db1'), plain('tell', 'db1')),
-      );
+      const site = await Site.begin(timeout + planOf(...above, ask, loop, clear, plain('tell', 'db1')));
       const [first, second] = [await site.start(options), await site.start()];
       for (const run of [first, second]) await site.finish(run, above.length);
       await site.approve(second);
@@ -553,6 +556,16 @@ describe('a run that has waited', () => {
       await site.finish(first, 1);
       expect(await site.status(first)).toMatchObject({ outcome, cause: expect.stringContaining(cause) });
     });
+  });
+
+  test('and is refused runs its step for that failure', async () => {
+    const notify = '{ name: notify, command: notify, targets: db1, when: ask.failed }';
+    const site = await Site.begin(planOf(ask, loop, notify));
+    const [first, second] = [await site.start(), await site.start()];
+    await site.approve(second);
+    await site.cancel(second);
+    await site.refuse(first, 'bad build');
+    expect(site.working(first)).toEqual(['db1']);
   });
 
   test('does not clean up after a mere approval', async () => {

@@ -13,8 +13,8 @@ import {
   cleanupsMissedByCancelling,
   failedResult,
   isAtWork,
+  isEnding,
   isQueued,
-  onlyCleansUp,
   placeRenewedEachMs,
   repairsFor,
   rolloutOfOrder,
@@ -153,7 +153,7 @@ export class RunQueue {
       return { decision: engine({ ...facts, hold }), ...(!isStored && { place }) };
     }
     if (stage === 'going') return { decision };
-    const mayStop = base.stoppedFor === undefined && !onlyCleansUp(facts, nowMs);
+    const mayStop = base.stoppedFor === undefined && !isEnding(facts, nowMs);
     const obstacles = mayStop ? this.#halfWayObstacles(run, stored, nowMs) : [];
     if (obstacles === undefined) return undefined;
     const [obstacle] = obstacles;

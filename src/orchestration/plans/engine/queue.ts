@@ -11,7 +11,7 @@ import { isPlainCleanup } from './cleanups.ts';
 import type { Hold, RunFacts } from './facts.ts';
 import { preparedRun } from './prepared-run.ts';
 import { rolloutsOf } from './rollouts.ts';
-import { isLimited } from './rules.ts';
+import { failsPlan, isLimited, isRecoveryStep } from './rules.ts';
 import { isInProgress, runStateAt } from './run-state.ts';
 
 interface Membership {
@@ -64,11 +64,19 @@ export const isAtWork = (facts: RunFacts, nowMs: number): boolean =>
     (state) => isInProgress(state) && (state.asks === undefined || state.step.iteration !== undefined),
   );
 
-/** Whether only cleanups without a limit are left, as after a refusal. Such a run takes no node out, so nothing has to stop it. */
-export const onlyCleansUp = (facts: RunFacts, nowMs: number): boolean =>
-  runStateAt(facts, nowMs).currentSteps.every(
-    ({ step, outcome }) => outcome !== undefined || isPlainCleanup(step),
+/**
+ * Whether the run is over except for plain cleanups, or except for what the plan does after a failure that has happened, such as a refusal.
+ * The plan expects those steps to run beside a half-way node.
+ */
+export const isEnding = (facts: RunFacts, nowMs: number): boolean => {
+  const steps = runStateAt(facts, nowMs).currentSteps.filter(({ step }) => step.iteration === undefined);
+  const hasFailed = steps.some(
+    ({ step, outcome, isExcluded }) => outcome !== undefined && failsPlan(step, { outcome, isExcluded }),
   );
+  const mayRun = (step: Step): boolean =>
+    hasFailed ? step.always === true || isRecoveryStep(step) : isPlainCleanup(step);
+  return steps.every(({ step, outcome }) => outcome !== undefined || mayRun(step));
+};
 
 /** The names of those steps that are neither loops nor limited. */
 export const unlimitedAmong = (run: PlanRun, steps: readonly Step[]): ReadonlySet<string> => {
