@@ -1,5 +1,6 @@
 /** Adapts a WebSocket of the `ws` package to the client's socket interface, and classifies why a connection failed. */
 import type { IncomingMessage } from 'node:http';
+import process from 'node:process';
 import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
 import { missingCertificateTexts, retryAfterMsOfField } from '../protocol/index.ts';
@@ -112,8 +113,10 @@ export class NodeSocket implements ClientSocket {
   send(bytes: Uint8Array): void {
     if (this.#socket.readyState !== WebSocket.OPEN) return;
     let rest = bytes;
-    // All fragments and pings go out in one write.
-    this.#stream?.cork();
+    // All frames of this tick go out in one write. A second one would wait for the event loop, which the program may block.
+    const stream = this.#stream;
+    stream?.cork();
+    process.nextTick(() => stream?.uncork());
     while (rest.length > this.#bytesUntilPing) {
       this.#socket.send(rest.subarray(0, this.#bytesUntilPing), { binary: true, fin: false });
       rest = rest.subarray(this.#bytesUntilPing);
@@ -121,7 +124,6 @@ export class NodeSocket implements ClientSocket {
     }
     this.#bytesUntilPing -= rest.length;
     this.#socket.send(rest, { binary: true }, this.#onSent);
-    this.#stream?.uncork();
     this.#isBufferFull ||= this.#socket.bufferedAmount > drainedBelowBytes;
   }
 

@@ -231,6 +231,11 @@ export class RenewedKey {
       // The session was lost, perhaps in a restore.
       if (hasErrorCode(outcome, 'OUTCOME_UNKNOWN')) this.renewNow();
       if (!signal.aborted) onOutcome(outcome);
+      // If the next one is already due, it must not wait for a timer: the same answers have released a window of other writes.
+      const answeredMs = this.#owner.parts.environment.now();
+      if (signal.aborted || answeredMs < nowMs + this.#ttlMs / renewalsPerTtl) return;
+      timers.clear(renewal);
+      void renewOnce(answeredMs);
     };
     const renewal = new CallbackTimer((nowMs) => void renewOnce(nowMs));
     this.#renewal = renewal;

@@ -3,10 +3,8 @@
  * but not those in a socket, a proxy or a server.
  *
  * The window is what the servers answer within the shortest `delayMs`, at the rate that was last measured. For example, with a delay of
- * 1.25 s it is 1.25 MB on a link of 1 MB/s. That keeps a link busy if its round trip is shorter than the delay.
- *
- * A program that blocks its event loop reads answers late, which makes the link look slow. So if all writes were answered during such a
- * pause, they count as answered at its start.
+ * 1.25 s it is 1.25 MB on a link of 1 MB/s. To keep the link busy, it always covers more than a round trip. For a program that blocks its
+ * event loop, and so reads answers late, a round trip lasts as long as that pause.
  */
 import type { ClientEnvironment, TimerHandle } from './base/index.ts';
 
@@ -15,8 +13,10 @@ const windowBytesMin = 32 * 1024;
 const windowBytesMax = 8 * 1024 * 1024;
 /** How far a measurement is extrapolated. Buffers can make a short burst look faster than the link is. */
 const growthMax = 4;
+/** Above one, so that the window can grow. Below two, so that a renewal is answered within the next round trip. */
+const roundTripsMin = 1.75;
 /** Shorter pauses hardly distort a measurement. */
-const pauseMsMin = 200;
+const pauseMsMin = 50;
 
 type Clock = Pick<ClientEnvironment, 'now' | 'setTimer' | 'clearTimer'>;
 
@@ -37,10 +37,10 @@ interface Flight {
 
 /** A time in which this process read no answers. */
 interface Pause {
-  readonly startMs: number;
   readonly endMs: number;
-  /** The last write that was sent before it. */
-  readonly lastId: number;
+  readonly lengthMs: number;
+  /** The largest window that the answers right after it have justified. A renewal among them says little, and must not undo that. */
+  windowBytes: number;
 }
 
 export class WriteWindow {
@@ -52,13 +52,12 @@ export class WriteWindow {
   #unansweredBytes = 0;
   #mark: Mark = { answeredBytes: 0, sentAtMs: 0, answeredAtMs: 0 };
   #windowBytes = windowBytesMin;
-  #lastId = 0;
+  /** The shortest on this link. */
+  #roundTripMs = Infinity;
   /** Runs while writes are tracked. A longer gap between its ticks is a pause. */
   #ticker: TimerHandle;
   #awakeAtMs = 0;
-  #pause: Pause | undefined;
-  /** What the last pause has shown of the link. The next few measurements still include that pause, so they must not undo it. */
-  #floor = { bytes: 0, untilMs: 0 };
+  #pause: Pause = { endMs: -Infinity, lengthMs: 0, windowBytes: 0 };
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -91,7 +90,6 @@ export class WriteWindow {
       this.#mark = { answeredBytes: 0, sentAtMs: nowMs, answeredAtMs: nowMs };
       this.#tick();
     }
-    this.#lastId = id;
     this.#flights.set(id, { bytes, sentAtMs: nowMs, since: this.#mark });
     this.#unansweredBytes += bytes;
   }
@@ -107,19 +105,15 @@ export class WriteWindow {
     this.#unansweredBytes -= bytes;
     if (this.#flights.size === 0) this.#stopTicking();
     this.#mark = { answeredBytes, sentAtMs, answeredAtMs };
-    const windowIfAnsweredAt = (atMs: number): number => {
-      // Answers come in bursts. So the rate is that of the answers or of the sending, whichever is lower.
-      const elapsedMs = Math.max(atMs - since.answeredAtMs, sentAtMs - since.sentAtMs);
-      let growth = growthMax;
-      for (const delayMs of this.#delays.keys())
-        if (delayMs < growth * elapsedMs) growth = delayMs / elapsedMs;
-      return (answeredBytes - since.answeredBytes) * growth;
-    };
-    const pause = this.#pause;
-    if (pause?.lastId === id && answeredAtMs < pause.endMs + pauseMsMin)
-      this.#floor = { bytes: windowIfAnsweredAt(pause.startMs), untilMs: answeredAtMs + pauseMsMin };
-    const floorBytes = answeredAtMs < this.#floor.untilMs ? this.#floor.bytes : 0;
-    const wantedBytes = Math.max(windowIfAnsweredAt(answeredAtMs), floorBytes);
+    this.#roundTripMs = Math.min(this.#roundTripMs, answeredAtMs - sentAtMs);
+    const pause = answeredAtMs < this.#pause.endMs + pauseMsMin ? this.#pause : undefined;
+    const roundTripMs = Math.max(this.#roundTripMs, pause?.lengthMs ?? 0);
+    const allowedMs = Math.max(Math.min(...this.#delays.keys()), roundTripsMin * roundTripMs);
+    // Answers come in bursts. So the rate is that of the answers or of the sending, whichever is lower.
+    const elapsedMs = Math.max(answeredAtMs - since.answeredAtMs, sentAtMs - since.sentAtMs);
+    const growth = allowedMs < growthMax * elapsedMs ? allowedMs / elapsedMs : growthMax;
+    const wantedBytes = Math.max((answeredBytes - since.answeredBytes) * growth, pause?.windowBytes ?? 0);
+    if (pause !== undefined) pause.windowBytes = wantedBytes;
     this.#windowBytes = Math.max(windowBytesMin, Math.min(wantedBytes, windowBytesMax));
   }
 
@@ -128,13 +122,13 @@ export class WriteWindow {
     this.#flights.clear();
     this.#unansweredBytes = 0;
     this.#windowBytes = windowBytesMin;
-    this.#floor = { bytes: 0, untilMs: 0 };
+    this.#roundTripMs = Infinity;
     this.#stopTicking();
   }
 
   #noticePause(nowMs: number): void {
     if (this.#flights.size > 0 && nowMs - this.#awakeAtMs > pauseMsMin)
-      this.#pause = { startMs: this.#awakeAtMs, endMs: nowMs, lastId: this.#lastId };
+      this.#pause = { endMs: nowMs, lengthMs: nowMs - this.#awakeAtMs, windowBytes: 0 };
     this.#awakeAtMs = nowMs;
   }
 

@@ -498,6 +498,24 @@ describe('a program’s own writes', () => {
   );
 
   test(
+    'do not cost it the lock if it also blocks for almost a third of the TTL at a time',
+    staged(async (stage) => {
+      const { client, agent, life } = stage.start(1);
+      const { time, agentNetwork } = stage.world;
+      agentNetwork.bytesPerSecond.set(agent, 80_000);
+      const lock = await client.lock(key);
+      const writes = watch(writeAll(client, 120, 20_000));
+      for (let block = 0; block < 15; block += 1) {
+        await stage.sleep(5);
+        time.stop(life);
+        await stage.sleep(2900);
+        time.resume(life, true);
+      }
+      expect([writes.state, lock.signal.reason]).toEqual(['fulfilled', undefined]);
+    }),
+  );
+
+  test(
     'keep their order with renewals across a lost connection',
     staged(async (stage) => {
       const { client, agent } = stage.start(1);

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { NodeSocket } from '../../src/client/node-socket.ts';
 
@@ -10,8 +10,10 @@ async function connected() {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   await once(server, 'listening');
   const events = new EventEmitter();
+  const webSocket = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const upgraded = once(webSocket, 'upgrade') as Promise<[IncomingMessage]>;
   const socket = new NodeSocket(
-    new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`),
+    webSocket,
     {
       onOpen: () => events.emit('open'),
       onMessage: (bytes) => events.emit('message', bytes),
@@ -27,7 +29,7 @@ async function connected() {
   });
   const [accepted] = await Promise.all([once(server, 'connection'), once(events, 'open')]);
   const [peer, request] = accepted as [WebSocket, IncomingMessage];
-  return { socket, events, peer, stream: request.socket };
+  return { socket, events, peer, stream: request.socket, ownStream: (await upgraded)[0].socket };
 }
 
 test.each([
@@ -48,6 +50,14 @@ test.each([
     expect(Buffer.concat(received).equals(Buffer.concat(sent))).toBe(true);
   },
 );
+
+test('the messages of one tick leave in one write, since TLS would start a second one only in a later turn', async () => {
+  const { socket, peer, ownStream } = await connected();
+  const writes = vi.spyOn(ownStream, '_writev');
+  for (const byte of [1, 2, 3]) socket.send(Uint8Array.of(byte));
+  await once(peer, 'message');
+  expect(writes).toHaveBeenCalledOnce();
+});
 
 test('a part of a message is a sign of life', async () => {
   const { events, stream } = await connected();

@@ -54,31 +54,42 @@ test('nor does a burst of answers after a stall', async () => {
   expect(fill().length).toBeLessThanOrEqual(stalled.length + 1);
 });
 
-test('the window also grows for a program that blocks for longer than the delay, and a renewal does not undo that', async () => {
-  const { world, send, fill, answer } = paced();
-  for (const count of [4, 16, 64, 256]) {
+test.each([
+  ['a distant server', 'advance', 2000],
+  ['a program that blocks', 'pause', 2000],
+  ['a program that blocks briefly, with a short TTL', 'pause', 150],
+] as const)('the window also grows if a round trip exceeds the delay: %s', async (_, how, ms) => {
+  const { world, window, send, fill, answer } = paced();
+  window.limit(ms / 2);
+  for (let round = 0; round < 6; round += 1) {
     const ids = fill();
-    expect(ids).toHaveLength(count);
-    world.pause(2000);
+    await world[how](ms);
     await answer(0, ids);
-    await answer(5, [send(100)]);
+    if (how === 'pause') await answer(5, [send(100)]);
   }
   expect(world.timerCount).toBe(0);
+  expect(fill().length * writeBytes).toBeGreaterThan(1_000_000);
 });
 
-test.each([300, 2000])(
-  'a program that blocks for %d ms at a time does not flood a slow link',
+test.each([300, 2000, 3000])(
+  'a program that blocks for %d ms at a time keeps a slow link busy, and its renewals are answered in time',
   async (pauseMs) => {
     const { world, fill, answer } = paced();
-    const msPerWrite = 100;
-    const waitsMs: number[] = [];
-    for (let round = 0; round < 12; round += 1) {
-      // They share a frame, and so are answered together.
-      const ids = fill();
-      waitsMs.push(ids.length * msPerWrite);
-      for (let leftMs = ids.length * msPerWrite; leftMs > 0; leftMs -= pauseMs) world.pause(pauseMs);
-      await answer(0, ids);
+    const [msPerWrite, rounds, startMs] = [50, 60, world.now()];
+    const sent: { id: number; doneAtMs: number }[] = [];
+    let [freeAtMs, count] = [startMs, 0];
+    for (let round = 0; round < rounds; round += 1) {
+      // A renewal would be sent now.
+      expect(freeAtMs - world.now()).toBeLessThan(Math.max(1000, pauseMs));
+      for (const id of fill()) {
+        freeAtMs = Math.max(freeAtMs, world.now()) + msPerWrite;
+        sent.push({ id, doneAtMs: freeAtMs });
+      }
+      world.pause(pauseMs);
+      const done = sent.filter(({ doneAtMs }) => doneAtMs <= world.now()).map(({ id }) => id);
+      await answer(0, done.slice(count));
+      count = done.length;
     }
-    expect(Math.max(...waitsMs)).toBeLessThanOrEqual(1000 + 3 * pauseMs);
+    expect(count * msPerWrite).toBeGreaterThan(0.9 * rounds * pauseMs);
   },
 );
