@@ -233,7 +233,7 @@ export class RenewedKey {
       if (!signal.aborted) onOutcome(outcome);
       // If the next one is already due, it must not wait for a timer: the same answers have released a window of other writes.
       const answeredMs = this.#owner.parts.environment.now();
-      if (signal.aborted || answeredMs < nowMs + this.#ttlMs / renewalsPerTtl) return;
+      if (!isScheduled(renewal) || answeredMs < nowMs + this.#ttlMs / renewalsPerTtl) return;
       timers.clear(renewal);
       void renewOnce(answeredMs);
     };
