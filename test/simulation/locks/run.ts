@@ -152,9 +152,17 @@ class LockFaults {
     const { wins } = this.#workers;
     holder.address = undefined;
     await holder.client.close();
+    // After a silent crash of their servers, idle waiters need some seconds to notice it.
+    const { machines, agentNetwork, state } = this.#world;
+    const served = new Set(machines.flatMap(({ life }) => (life ? [...agentNetwork.agentsOf(life)] : [])));
+    const hasWaiter = this.#workers.all.some(
+      ({ address, agent, client }) =>
+        address !== undefined && served.has(agent) && client.state.kind === 'connected',
+    );
     await this.#sleep(1000);
+    const isFree = !hasWaiter && state.latest.get('locks/job')?.kind === 'deleted';
     const registered = await this.#ask(({ client }) => client.get(`services/${holder.life.name}`));
-    if (this.#workers.wins === wins || registered !== undefined)
+    if ((this.#workers.wins === wins && !isFree) || registered !== undefined)
       this.#world.fail('close releases', `${holder.life.name} has left its lock or its registration behind`);
     this.#workers.start(holder.number);
   }
