@@ -102,7 +102,12 @@ test('a developer deploys as the guide says, and can do nothing else', async () 
   expect(await typed(`plan published deploy ${asDana}`)).toMatch(/^fixed +stage="production"$/m);
   writeFileSync(join(home, 'values.json'), '{"version":"2.7"}');
   await typed(`plan publish deploy --params '{"stage":"test"}'`);
-  const requested = (await typed(`plan start deploy --params @values.json --no-wait ${asDana}`)).trim();
+  const started = await run(`plan start deploy --params @values.json --no-wait ${asDana}`.split(' '), {
+    cwd: home,
+  });
+  // The resumed run still waits for its approval.
+  expect(started).toMatchObject({ code: 0, stderr: expect.stringContaining('has not finished on web1') });
+  const requested = started.stdout.trim();
   await asked();
   expect(await typed(`plan approve ${requested}`, 2)).toContain('deploying 2.7 to test');
   await typed('plan withdraw deploy');
