@@ -148,17 +148,17 @@ describe.skipIf(chromiumFile === undefined)('the forms', () => {
   test('warn of a half-way node before the start, and show a queued run as waiting', async () => {
     const record = { version: '1', takes: ['apply'], variables: {}, start: '1' };
     await rig.admin.resolve('nodes/silent1/relay', { json: record });
-    const db1 = await rig.node('db1');
-    db1.fails = 'disk full';
+    const db2 = await rig.node('db2');
+    db2.fails = 'disk full';
     await openForm(
       'drained',
-      'lockstep: true\nsteps: [{ name: db, targets: [db1, silent1], apply: shop, concurrency: 1 }]',
+      'lockstep: true\nsteps: [{ name: db, targets: [db2, silent1], apply: shop, concurrency: 1 }]',
     );
     const failed = await startPublished(rig.adminContext(), { plan: 'drained' });
     await expect.poll(() => runsOf('drained')).toMatchObject([{ outcome: 'failed' }]);
-    db1.fails = undefined;
+    db2.fails = undefined;
     await press('Start');
-    await shows(`run ${failed.run} of this plan has left db1 half-way`);
+    await shows(`run ${failed.run} of this plan has left db2 half-way`);
     expect(await runsOf('drained')).toHaveLength(1);
     await press('Start');
     await page.waitForURL(/#\/plans\/drained\//);
