@@ -57,6 +57,12 @@ groups:
         annotations:
           summary: The clock of {{ $labels.instance }} differs from those of the other servers, or from cluster time
           description: Check the time synchronisation of that machine. If its clock is right, futurestore status gives the fix.
+      - alert: FuturestoreDataDamaged
+        expr: futurestore_data_damaged == 1
+        labels: { severity: critical }
+        annotations:
+          summary: The data directory of {{ $labels.instance }} is damaged
+          description: Its memory is intact. Run futurestore snapshot save before it stops, and then replace the server.
       - alert: FuturestoreDiskFillsUp
         expr: futurestore_disk_available_bytes < 2 * futurestore_data_bytes or futurestore_disk_available_bytes < 1e9
         for: 5m

@@ -8,6 +8,7 @@ const source = join(dirname(fileURLToPath(import.meta.url)), '..', 'src');
 const lib = [
   'lib/admission',
   'lib/certificates',
+  'lib/checksums',
   'lib/collections',
   'lib/garbage',
   'lib/groups',
@@ -35,12 +36,13 @@ const protocol = [
 const mayImport: Record<string, readonly string[]> = {
   'lib/admission': [],
   'lib/certificates': ['lib/text'],
+  'lib/checksums': [],
   'lib/collections': [],
   'lib/garbage': [],
   'lib/groups': [],
   'lib/http': ['lib/values'],
   'lib/issuing': ['lib/certificates', 'lib/values'],
-  'lib/leveldb': [],
+  'lib/leveldb': ['lib/values'],
   'lib/mounts': [],
   'lib/network': [],
   'lib/signals': [],

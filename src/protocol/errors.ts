@@ -85,6 +85,11 @@ export class FuturestoreError extends Error {
   }
 }
 
+/** For a server that cannot start with its data. It does not know whether the other servers still have theirs. */
+export const lostDataAdvice =
+  'Move the directory aside, and keep it. Save a snapshot from any server that still runs (futurestore snapshot save FILE). ' +
+  'If the other servers have a leader, replace this member (futurestore member replace NAME). Otherwise restore a snapshot.';
+
 export const hasErrorCode = (error: unknown, code: string): error is Error =>
   error instanceof Error && 'code' in error && error.code === code;
 

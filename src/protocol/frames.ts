@@ -171,6 +171,9 @@ export interface MemberStatus {
 /** Begins the warning of a server that cannot serve agents. */
 export const notReadyPrefix = 'not ready: ';
 
+/** Begins the warning of a running server that has found damage on its disk. */
+export const damagedPrefix = 'its data directory is damaged, but its memory is intact: ';
+
 export interface ClusterStatus {
   readonly clusterId: string;
   readonly epoch: number;

@@ -4,7 +4,7 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { Level } from 'level';
-import { withoutSnapshot } from '../lib/leveldb/index.ts';
+import { findUnusableFile, withoutSnapshot } from '../lib/leveldb/index.ts';
 import { codeOf, errorMessage } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 
@@ -54,6 +54,8 @@ export const openLevel = async (directory: string): Promise<Database> => {
     const text = `The relay's directory ${directory} cannot be created (${why}). Choose another with --state.`;
     throw new FuturestoreError('CONFIGURATION_INVALID', text, { cause: error });
   }
+  const problem = await findUnusableFile(directory);
+  if (problem !== undefined) throw new FuturestoreError('UNAVAILABLE', problem.message);
   const database = new Level(directory, databaseMemory);
   try {
     await database.open();

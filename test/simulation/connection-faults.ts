@@ -8,6 +8,7 @@ import { Random } from './random.ts';
 /** Faults after which a server may be gone for good. An agent that knows only this server could then never connect again. */
 const lasting: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'flip_bit',
+  'wrong_record',
   'wipe_disk',
   'older_disk',
   'earlier_disk',

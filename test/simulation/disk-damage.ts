@@ -14,7 +14,7 @@ import type { Trace } from './trace.ts';
 
 export type Damaging = Extract<
   Fault,
-  { kind: 'flip_bit' | 'wipe_disk' | 'older_disk' | 'earlier_disk' | 'lying_disk' }
+  { kind: 'flip_bit' | 'wrong_record' | 'wipe_disk' | 'older_disk' | 'earlier_disk' | 'lying_disk' }
 >;
 
 export interface DamageWorld {
@@ -65,6 +65,8 @@ export class DiskDamage {
     switch (fault.kind) {
       case 'flip_bit':
         return this.#flip(fault.salt, machine);
+      case 'wrong_record':
+        return this.#changeRecord(fault, machine);
       case 'lying_disk':
         return this.#lie(fault.forMs, machine);
       case 'earlier_disk':
@@ -105,6 +107,40 @@ export class DiskDamage {
     trace.say(`server ${machine.id}: a bit of ${key} flips`);
     machine.damage = 'flipped';
     this.#world.count('flip_bit', true);
+    return true;
+  }
+
+  #changeRecord({ forMs, salt }: Extract<Fault, { kind: 'wrong_record' }>, machine: Machine): boolean {
+    const { time, trace, plan } = this.#world;
+    const { memory } = machine.disk;
+    const before = memory.copy();
+    const random = new Random(plan.seed, `record/${salt}`);
+    time.after(forMs, time.world, 'input', () => {
+      const prefix = random.pick([
+        'state/',
+        'state/',
+        'state/',
+        'state/',
+        'log/',
+        'hard_state',
+        'meta/',
+        'batch/',
+      ]);
+      const revives = random.chance(0.5);
+      const keys = revives ? memory.keysChangedSince(before, prefix) : memory.keys(prefix);
+      const isPossible =
+        keys.length > 0 &&
+        !this.#world.isHealed() &&
+        machine.process !== undefined &&
+        this.#mayDamage(machine);
+      this.#world.count('wrong_record', isPossible);
+      if (!isPossible) return;
+      const key = random.pick(keys);
+      if (revives) memory.reviveRecord(key, before);
+      else memory.loseRecord(key);
+      trace.say(`server ${machine.id}: its disk ${revives ? 'revives' : 'loses'} ${key}`);
+      machine.damage = 'record';
+    });
     return true;
   }
 

@@ -180,6 +180,7 @@ export class Faults {
         this.ambushes.lay(fault);
         return;
       case 'flip_bit':
+      case 'wrong_record':
       case 'wipe_disk':
       case 'older_disk':
       case 'earlier_disk':

@@ -1,7 +1,7 @@
 /** One server's machine: its disk, its clock, and the processes that run on it one after the other. */
 import { createGatewayWithListener, type LocalGateway } from '../../src/store/gateway/index.ts';
 import { startOrchestrator, superviseOrchestrator } from '../../src/orchestration/orchestrator/index.ts';
-import { FuturestoreError } from '../../src/protocol/index.ts';
+import { damagedPrefix, FuturestoreError } from '../../src/protocol/index.ts';
 import type { Policies } from '../../src/protocol/scopes/index.ts';
 import {
   noMetrics,
@@ -41,7 +41,7 @@ export interface MachineMember extends MemberDescription {
 }
 
 /** What a fault may do to a machine's data. */
-export type Damage = 'flipped' | 'wiped' | 'older' | 'lying';
+export type Damage = 'flipped' | 'record' | 'wiped' | 'older' | 'lying';
 
 export interface Process {
   readonly life: Life;
@@ -212,6 +212,7 @@ export class Machine {
       logRetainBytes: this.#plan.logRetainBytes ?? plan.logRetainBytes,
       storeBytesMax: limits?.storeBytes?.[this.id - 1] ?? this.#plan.storeBytesMax,
       fileLimits: limits?.fileQuotas && (({ name }) => fileLimitsOf(plan, name)),
+      diskCheckEveryMs: plan.diskCheckEveryMs,
       raft: plan.raft,
       store: plan.store,
       environment,
@@ -354,6 +355,11 @@ export class Machine {
   get #logger(): Logger {
     return {
       ...silentLogger,
+      error: (fields, message) => {
+        if (!message.startsWith(damagedPrefix)) return;
+        if (this.damage === 'record') this.#world.counts.add('damage found while running');
+        else this.#world.fail('false alarm', `server ${this.id} reports damage: ${JSON.stringify(fields)}`);
+      },
       warn: (fields, message) => {
         const { counts, plan } = this.#world;
         if (message.includes('failed to send a snapshot')) counts.add('snapshot not delivered');

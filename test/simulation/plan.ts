@@ -146,6 +146,13 @@ export type Fault = { readonly atMs: number } &
     | { readonly kind: 'pause_agent'; readonly agent: number; readonly forMs: number }
     /** Damage to a disk. Only a minority is ever damaged, and the damage must be detected. The server has to be replaced. */
     | { readonly kind: 'flip_bit'; readonly target: Target; readonly salt: number }
+    /** After this time, the running server's disk loses a record, or brings back the version that it had before. */
+    | {
+        readonly kind: 'wrong_record';
+        readonly target: Target;
+        readonly forMs: number;
+        readonly salt: number;
+      }
     | { readonly kind: 'wipe_disk'; readonly target: Target }
     | { readonly kind: 'older_disk'; readonly target: Target }
     /** The disk is copied while the server runs, and the copy is put back later. */
@@ -400,6 +407,10 @@ export interface Plan {
   readonly sharesCaWithClients?: boolean;
   /** Whether servers whose disks are lost are replaced after the healing. Otherwise they stay away. */
   readonly replacesLost?: boolean;
+  /** How often servers check their disks. Default: never within a run. */
+  readonly diskCheckEveryMs?: number;
+  /** Whether the state after every entry is known, so that each installed snapshot and each start can be compared with it. */
+  readonly comparesEachState?: boolean;
   readonly agentsLatencyMs: number;
   /** A limit of the gateways, small so that answers and pushes wait for slow readers. At least 16 KiB. */
   readonly answerBufferedBytesMax?: number;

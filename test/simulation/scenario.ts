@@ -16,6 +16,7 @@ import { canCut } from './partitions.ts';
 import type { AgentPlan, Fault, FaultKind, PartitionShape, Plan, ServerPlan, Target } from './plan.ts';
 import { Random, weighted } from './random.ts';
 import { withTheme } from './themes.ts';
+import { withWrongRecords } from './wrong-records.ts';
 
 const clusterSizes: readonly (readonly [size: number, weight: number])[] = [
   [1, 4],
@@ -82,6 +83,7 @@ type Drawn = Exclude<
   | 'copy_agent'
   | 'overloaded_gateway'
   | 'change_list'
+  | 'wrong_record'
 >;
 
 const draws: { readonly [Kind in Drawn]: Draw } = {
@@ -378,7 +380,9 @@ const drawWithoutTransfers = (seed: number): Plan =>
     withFleet(
       withDependents(
         withManyAwaits(
-          withStaleProfiles(withConnections(withDrains(withQuotas(withAccess(withTheme(drawBare(seed))))))),
+          withStaleProfiles(
+            withConnections(withDrains(withQuotas(withAccess(withWrongRecords(withTheme(drawBare(seed))))))),
+          ),
         ),
       ),
     ),

@@ -170,7 +170,11 @@ export class World {
       wrapStorage: (machine, storage) => this.#watched(machine, storage),
       judgeAnswers: (machine, server, life) => this.#judgeAnswers(machine, server.inspect().clusterMs, life),
       letIn: (machine, peer) => this.#letIn(machine, peer),
-      started: (machine, { life }) => this.#machineOf.set(life, machine),
+      started: (machine, { life, server }) => {
+        this.#machineOf.set(life, machine);
+        if (machine.damage !== 'record') return;
+        this.judge(() => this.state.digest(machine.id, server.status().appliedIndex, server.stateDigest()));
+      },
       ended: (machine) => {
         this.consensus.crashed(machine.id);
       },
@@ -523,7 +527,8 @@ export class World {
         const server = machine.process?.server;
         const timeMs = server?.inspect().store.timeMs ?? log.timeMs;
         const { changes, results } = outcome;
-        if (entry.index > this.state.index) countRefusals(this.happenings, log.commands, results);
+        const isFirstToApply = entry.index > this.state.index;
+        if (isFirstToApply) countRefusals(this.happenings, log.commands, results);
         this.judge(() => {
           const { index, term } = entry;
           this.clusterTime.applied(index, term, log.timeMs);
@@ -536,7 +541,8 @@ export class World {
             commands: log.commands,
             results,
           });
-          if (server !== undefined && index % digestEvery === 0) {
+          const isDue = index % digestEvery === 0 || (isFirstToApply && this.plan.comparesEachState === true);
+          if (server !== undefined && isDue) {
             this.state.digest(machine.id, index, server.stateDigest());
           }
         });
@@ -546,7 +552,7 @@ export class World {
         machine.installs += 1;
         this.trace.say(`server ${machine.id} has installed the snapshot at ${index}@${term}`);
         const server = machine.process?.server;
-        if (server !== undefined && index % digestEvery === 0) {
+        if (server !== undefined && (index % digestEvery === 0 || this.plan.comparesEachState === true)) {
           this.judge(() => this.state.digest(machine.id, index, server.stateDigest()));
         }
       },
@@ -574,6 +580,7 @@ export class World {
         });
       },
       openSnapshot: (configuration) => storage.openSnapshot(configuration),
+      check: () => storage.check(),
       stageSnapshot: (point) => storage.stageSnapshot(point),
       get failure() {
         return storage.failure;

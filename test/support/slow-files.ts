@@ -49,7 +49,7 @@ export const slowFiles: readonly string[] = [
   'simulation/mutations/{quick-tests,trial-process}',
   'simulation/readers/run',
   'store/disk/{contract,crashes,damage,encrypted-file,level-engine,level-faults,level-rows,power-failures}',
-  'store/disk/{snapshot-file,torn-tails}',
+  'store/disk/{flipped-bits,running-directory,snapshot-file,torn-tails}',
   'store/feed/{model,slow-readers}',
   'store/gateway/{audit,bad-input,drain,flow,handshake-queue,held-memory,hidden-keys,hostile-sockets}',
   'store/gateway/{identity,outbox,page-budget,proxy-protocol,push-merging,requests,streams,tls-listener,unsent}',

@@ -2,7 +2,7 @@
 import { isDown, problemOfServer, scopeIn } from '../../dashboard/index.ts';
 import { probeNode } from '../../orchestration/operations/index.ts';
 import { readNodeRecord, sandboxProblem, type NodeRecord } from '../../orchestration/plans/index.ts';
-import { hasErrorCode, notReadyPrefix, type ClusterStatus } from '../../protocol/index.ts';
+import { hasErrorCode, damagedPrefix, notReadyPrefix, type ClusterStatus } from '../../protocol/index.ts';
 import { nodeKey, nodeRecordKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { nodeWrittenKeys, parsePrincipal } from '../../protocol/scopes/index.ts';
 import { readOrderSettings } from '../../relay/index.ts';
@@ -26,7 +26,9 @@ const checkMember = (member: ClusterStatus['members'][number]): readonly Finding
   const problem = problemOfServer(member);
   const hasReported = role !== '';
   const findings = warnings.map((text) =>
-    (text.startsWith(notReadyPrefix) ? failed : warning)(`${name}: ${text}`),
+    ([notReadyPrefix, damagedPrefix].some((prefix) => text.startsWith(prefix)) ? failed : warning)(
+      `${name}: ${text}`,
+    ),
   );
   if (problem !== undefined) {
     const text = `${name}: ${problem}: run futurestore doctor there`;

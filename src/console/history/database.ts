@@ -14,6 +14,7 @@
  */
 import { mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
+import { findUnusableFile } from '../../lib/leveldb/index.ts';
 import { Level, type ChainedBatch } from 'level';
 import { amountOfBytes } from '../../lib/text/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
@@ -159,6 +160,8 @@ export class HistoryDatabase {
   }
 
   static async open(directory: string): Promise<HistoryDatabase> {
+    const problem = await findUnusableFile(directory);
+    if (problem !== undefined) throw new FuturestoreError('CONFIGURATION_INVALID', problem.message);
     let level: Level;
     try {
       await mkdir(directory, { recursive: true, mode: 0o700 });

@@ -11,9 +11,9 @@
  * There are two chains, called lanes: `staging` for received snapshots, and `writes` for the rest. They are written concurrently, so
  * LevelDB may interleave them in any way.
  */
-import type { Engine, EngineBatch } from './engine.ts';
+import type { EngineBatch, View } from './engine.ts';
 import { allRows } from './engine.ts';
-import { batchKey, batchRange } from './keyspaces.ts';
+import { batchKey, batchPrefix } from './keyspaces.ts';
 import { damaged } from './damage.ts';
 import { decodeRecord, decodePair, encodePair } from './records.ts';
 
@@ -51,16 +51,16 @@ export class BatchChain {
     return number;
   }
 
-  static async recover(engine: Engine, lane: Lane): Promise<BatchChain> {
-    const rows = await allRows(engine, batchRange(lane));
+  static async recover(where: string, view: View, lane: Lane): Promise<BatchChain> {
+    const rows = await allRows(view, batchPrefix(lane));
     const [oldestRecord, ...laterRecords] = rows.map(([key, value]) =>
-      decodeRecord(engine.where, key, value, decodePair),
+      decodeRecord(where, key, value, decodePair),
     );
     if (oldestRecord === undefined) return new BatchChain(lane, 0, 0);
     const [number, note] = oldestRecord;
     if (laterRecords.length > 0)
       throw damaged(
-        engine.where,
+        where,
         `the batch after number ${number} of the ${lane} is missing, but later batches exist`,
       );
     return new BatchChain(lane, number, note);

@@ -3,7 +3,7 @@
  *
  * Each record is: key length (2 bytes), length of checksum and value (4 bytes), key, CRC-32 of key and value, value.
  */
-import { crc32 } from 'node:zlib';
+import { recordChecksum } from '../../lib/checksums/index.ts';
 import { packedChecksumBytes, packedHeaderBytes, PackedRecords } from '../../protocol/index.ts';
 
 /** Validates untrusted bytes as packed records. Calls `refuse` if one is truncated or has a wrong checksum. */
@@ -20,7 +20,7 @@ export const checkedRecords = (bytes: Buffer, refuse: (what: string) => never): 
     const valueAt = checksumAt + packedChecksumBytes;
     const key = (): string => bytes.toString('latin1', keyAt, checksumAt);
     if (valueAt > end) refuse(`has a record without a checksum, "${key()}"`);
-    const checksum = crc32(bytes.subarray(valueAt, end), crc32(bytes.subarray(keyAt, checksumAt)));
+    const checksum = recordChecksum(bytes.subarray(keyAt, checksumAt), bytes.subarray(valueAt, end));
     if (bytes.readUInt32BE(checksumAt) !== checksum)
       refuse(`has the state record "${key()}" with a wrong checksum`);
     records += 1;
@@ -28,11 +28,3 @@ export const checkedRecords = (bytes: Buffer, refuse: (what: string) => never): 
   }
   return new PackedRecords(bytes, records);
 };
-
-/** Yields each page after checking its records. */
-export async function* checkedPages(
-  pages: AsyncIterable<PackedRecords>,
-  refuse: (what: string) => never,
-): AsyncGenerator<PackedRecords, void, undefined> {
-  for await (const page of pages) yield checkedRecords(page.bytes, refuse);
-}

@@ -1,19 +1,37 @@
-/** The errors for a damaged data directory or snapshot file. */
-import { FuturestoreError } from '../../protocol/index.ts';
-
-/** What an operator should do about a damaged disk. The other servers have the data. */
-const recoveryAdvice =
-  'Stop this server, move the directory aside, and replace the member: the other servers have the data. ' +
-  'Starting it without them could lose acknowledged writes.';
+/** The errors for a damaged data directory or snapshot file, and for files that cannot be read. */
+import type { FileProblem } from '../../lib/leveldb/index.ts';
+import { FuturestoreError, lostDataAdvice } from '../../protocol/index.ts';
 
 /** Makes the error for damage in one place, as `damaged` and `damagedFile` do. */
 export type Damage = (what: string, cause?: unknown) => FuturestoreError;
 
+/** The message advises the operator of a server that cannot start. A running server reports only `what`. */
+export class DamagedDirectoryError extends FuturestoreError {
+  readonly what: string;
+
+  constructor(where: string, what: string, cause: unknown) {
+    super(
+      'DATA_DAMAGED',
+      `The data in ${where} is damaged: ${what}. ${lostDataAdvice}`,
+      cause === undefined ? undefined : { cause },
+    );
+    this.what = what;
+  }
+}
+
 /** `where` is the directory. `what` says what is damaged, for example "log entry 1234 has a wrong checksum". */
 export const damaged = (where: string, what: string, cause?: unknown): FuturestoreError =>
+  new DamagedDirectoryError(where, what, cause);
+
+/** An error of the operating system is never damage: the operator would discard good data. */
+export const unusableFile = ({ isPermission, message }: FileProblem): FuturestoreError =>
+  new FuturestoreError(isPermission ? 'CONFIGURATION_INVALID' : 'UNAVAILABLE', message);
+
+/** For a snapshot that is being received. This server's own data is not affected. */
+export const damagedTransfer: Damage = (what, cause) =>
   new FuturestoreError(
     'DATA_DAMAGED',
-    `The data in ${where} is damaged: ${what}. ${recoveryAdvice}`,
+    `The received snapshot is damaged: ${what}. If that happens again, check the server that has sent it.`,
     cause === undefined ? undefined : { cause },
   );
 

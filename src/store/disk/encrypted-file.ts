@@ -280,7 +280,9 @@ export const decryptedInput = async (
     try {
       return await work();
     } catch (error) {
-      throw error instanceof FuturestoreError ? error : damagedFile(path, 'it cannot be decrypted', error);
+      const isOfSystem = error instanceof Error && 'syscall' in error;
+      if (error instanceof FuturestoreError || isOfSystem) throw error;
+      throw damagedFile(path, 'it cannot be decrypted', error);
     }
   };
   const { size: encryptedSize } = await file.stat();

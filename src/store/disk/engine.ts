@@ -40,10 +40,11 @@ export interface Engine {
   /** The directory, for messages. */
   readonly where: string;
   batch(): EngineBatch;
-  cursor(range: KeyRange): Cursor;
   lastKey(range: KeyRange): Promise<string | undefined>;
   /** A consistent view with every batch that completed before the call, and perhaps some that complete during it. */
   view(): Promise<View>;
+  /** Checks the engine's own files, as `open` does, while writes continue. Yields the number of bytes read in each step. */
+  checkFiles(): AsyncIterable<number> | Iterable<number>;
   /** Makes all earlier writes durable, including unsynced ones. If it cannot, either it or the next write fails. */
   flush(): Promise<void>;
   /** Removes a range, in any number of batches without a sync. */
@@ -64,17 +65,10 @@ export interface Engine {
   close(): Promise<void>;
 }
 
-/** All rows of a small range. */
-export const allRows = async (engine: Engine, range: KeyRange): Promise<Row[]> => {
-  const cursor = engine.cursor(range);
+/** All rows under a prefix that has few, with their whole keys. */
+export const allRows = async (view: View, prefix: string): Promise<Row[]> => {
   const rows: Row[] = [];
-  try {
-    for (;;) {
-      const page = await cursor.next();
-      if (page.length === 0) return rows;
-      for (const row of page) rows.push(row);
-    }
-  } finally {
-    await cursor.close();
-  }
+  for await (const page of view.rows(prefix))
+    for (const { key, record } of page) rows.push([prefix + key, Buffer.from(record)]);
+  return rows;
 };

@@ -8,10 +8,11 @@
  * Guarantees:
  * - A write is atomic. A synced write is durable when it completes.
  * - After a crash, the storage holds a prefix of the writes that includes all synced ones.
- * - Damaged data is refused with DATA_DAMAGED, never repaired.
+ * - Damaged data is refused with DATA_DAMAGED, never repaired. That includes records that are missing or have come back.
  * - After a failed write, nothing more is written.
  * - A snapshot file is either complete or absent.
  */
+export { DamagedDirectoryError } from './damage.ts';
 export { MemoryDisk } from './memory-disk.ts';
 export { makeDataDirectory } from './new-directory.ts';
 export { openFilesMax } from './open-files-max.ts';
@@ -24,5 +25,6 @@ export {
   verifySnapshotFile,
 } from './snapshot-file.ts';
 export type { SnapshotFileInfo, SnapshotFileSummary } from './snapshot-info.ts';
+export { snapshotOfRecords } from './snapshot-parts.ts';
 export * from './types.ts';
 export { outdatedDataAdvice } from './recovery.ts';

@@ -6,20 +6,19 @@
  *
  * Recovery must detect batches that the engine has lost. Each synced batch is therefore linked into a `BatchChain`, which numbers it, so
  * that a gap shows. The number of the latest one, the synced mark, is also kept in a separate file, so that a loss at the end shows too.
+ * The `Ledger` does the same for single records.
  */
 import assert from 'node:assert/strict';
 import { asLogIndex } from '../raft/index.ts';
 import type { Configuration, LogIndex, SnapshotPoint } from '../raft/index.ts';
 import { FuturestoreError, type PackedRecords } from '../../protocol/index.ts';
 import { BatchChain } from './batch-chain.ts';
-import { damaged } from './damage.ts';
-import { checkedPages } from './checked-records.ts';
+import { checkedState } from './checked-state.ts';
 import type { Engine, EngineBatch, View } from './engine.ts';
 import { generationRange, keys, logKey, peerPrefix, stateRange, statePrefix } from './keyspaces.ts';
+import { Ledger } from './ledger.ts';
 import { encodeHardState, encodeSnapshotPoint } from './points.ts';
 import {
-  decodePair,
-  decodePosition,
   encodeEntry,
   encodeIdentity,
   encodeNumbers,
@@ -31,7 +30,6 @@ import { Reclaimer } from './reclaimer.ts';
 import { readDisk, emptyLogPosition } from './recovery.ts';
 import type { DiskContents, Position } from './recovery.ts';
 import { withChecksum } from './sealed.ts';
-import { ViewSnapshotReader } from './snapshot-parts.ts';
 import { GenerationStaging } from './staging.ts';
 import type {
   Recovered,
@@ -41,9 +39,8 @@ import type {
   StorageIdentity,
   WriteBatch,
 } from './types.ts';
-import { readRecord } from './view-record.ts';
+import { checkView, snapshotOfView } from './view-checks.ts';
 
-const noGeneration = 0;
 const firstGeneration = 1;
 
 /** The second number in the record of the start count. Only the first release reads it. */
@@ -67,6 +64,7 @@ const emptyDisk = (identity: StorageIdentity, diskId: Uint8Array): DiskContents 
   applied: emptyLogPosition,
   generation: firstGeneration,
   generationHighest: firstGeneration,
+  ledger: new Ledger(),
 });
 
 /**
@@ -81,6 +79,7 @@ export class KeyValueStorage implements Storage {
   readonly #writes: BatchChain;
   /** Numbers the batches of received snapshots. */
   readonly #stagingChain: BatchChain;
+  readonly #ledger: Ledger;
   #generation: number;
   /** The highest generation in use so far, including staged ones. */
   #generationHighest: number;
@@ -112,6 +111,7 @@ export class KeyValueStorage implements Storage {
     this.#startupView = view;
     this.#writes = disk.writes;
     this.#stagingChain = disk.staging;
+    this.#ledger = disk.ledger;
     this.#generation = disk.generation;
     this.#generationHighest = disk.generationHighest;
     this.#logBase = disk.snapshot?.index ?? emptyLogPosition.index;
@@ -160,11 +160,22 @@ export class KeyValueStorage implements Storage {
     if (!isNewDisk && engine.syncedMark === undefined) engine.markSynced(disk.writes.number);
     const batch = engine.batch();
     if (isNewDisk) {
-      batch.put(keys.identity, encodeIdentity(keys.identity, disk.identity));
+      storage.#setMeta(batch, keys.identity, encodeIdentity(keys.identity, disk.identity));
       storage.#writeGeneration(batch);
     }
-    batch.put(keys.starts, encodePair(keys.starts, storage.recovered.starts, legacyStartsField));
+    storage.#setMeta(
+      batch,
+      keys.starts,
+      encodePair(keys.starts, storage.recovered.starts, legacyStartsField),
+    );
+    storage.#setMeta(
+      batch,
+      keys.lastStartWithTotals,
+      encodeNumbers(keys.lastStartWithTotals, [storage.recovered.starts]),
+    );
     const batchNumber = disk.writes.link(batch, storage.#last);
+    // The totals get the new count in the same batch. Otherwise a second start would take them for outdated, and accept a damaged state.
+    storage.#storeTotals(batch);
     await batch.write(/* sync */ true);
     engine.markSynced(batchNumber);
     // Remove all other generations, which are left over from replaced states and incomplete snapshots.
@@ -178,7 +189,12 @@ export class KeyValueStorage implements Storage {
     const view = this.#startupView;
     assert(view !== undefined, 'the state was read twice');
     try {
-      for await (const records of this.#recordsIn(view, this.#generation)) {
+      for await (const records of checkedState(
+        this.#engine.where,
+        view,
+        this.#generation,
+        this.#ledger.state,
+      )) {
         assert(!this.#hasWritten, 'the state was read after the first write');
         yield records;
       }
@@ -186,13 +202,6 @@ export class KeyValueStorage implements Storage {
       this.#startupView = undefined;
       await view.close();
     }
-  }
-
-  /** The state's records, each with its checksum. */
-  #recordsIn(view: View, generation: number): AsyncGenerator<PackedRecords, void, undefined> {
-    return checkedPages(view.rows(statePrefix(generation)), (what) => {
-      throw damaged(this.#engine.where, `it ${what}`);
-    });
   }
 
   /** Frees the recovered log entries, once the caller has taken them. */
@@ -220,6 +229,7 @@ export class KeyValueStorage implements Storage {
     // Only a synced batch gets a number in the chain, because losing an unsynced one is not damage.
     const number = sync ? this.#writes.link(engineBatch, this.#last) : undefined;
     if (sync) this.#unsynced.clear();
+    this.#storeTotals(engineBatch);
     this.#writeInProgress = this.#awaitWrite(engineBatch.write(sync), number, oldGeneration, batch);
     return this.#writeInProgress;
   }
@@ -251,10 +261,11 @@ export class KeyValueStorage implements Storage {
     this.#writeState(into, batch);
     if (batch.compactTo !== undefined) this.#compact(into, batch.compactTo);
     // The lineage lists the server processes that have used this disk. Peers use it to recognise an outdated copy of the disk.
-    if (batch.lineage !== undefined) into.put(keys.lineage, encodeNumbers(keys.lineage, batch.lineage));
+    if (batch.lineage !== undefined)
+      this.#setMeta(into, keys.lineage, encodeNumbers(keys.lineage, batch.lineage));
     // `outdated` is the reason why this disk must not be opened again.
     if (batch.outdated !== undefined)
-      into.put(keys.outdated, withChecksum(keys.outdated, Buffer.from(batch.outdated)));
+      this.#setMeta(into, keys.outdated, withChecksum(keys.outdated, Buffer.from(batch.outdated)));
     assert(
       this.#logBase <= this.#applied.index && this.#applied.index <= this.#last,
       `applied ${this.#applied.index} is outside of the log, ${this.#logBase} to ${this.#last}`,
@@ -279,6 +290,7 @@ export class KeyValueStorage implements Storage {
     staging.activated();
     this.#staging = undefined;
     this.#generation = staging.generation;
+    this.#ledger.state = staging.total;
     this.#writeGeneration(into);
     this.#removeEntries(into, this.#logBase + 1, this.#last);
     this.#setLogBase(into, point);
@@ -306,13 +318,16 @@ export class KeyValueStorage implements Storage {
           `entry ${entry.index} of term ${entry.term} was written after one of term ${previousTerm}`,
         );
       const key = logKey(entry.index);
-      into.put(key, encodeEntry(key, entry));
+      const record = encodeEntry(key, entry);
+      into.put(key, record);
+      this.#ledger.appendEntry(record);
       this.#last = entry.index;
       previousTerm = entry.term;
     }
   }
 
-  #writeState(into: EngineBatch, { stateWrites, applied }: WriteBatch): void {
+  #writeState(into: EngineBatch, { stateWrites, stateTotal, applied }: WriteBatch): void {
+    if (stateTotal !== undefined || stateWrites.length > 0) this.#ledger.state = stateTotal;
     const prefix = statePrefix(this.#generation);
     for (const { key, value } of stateWrites) {
       if (key.length > stateKeyLengthMax || !printableAscii.test(key))
@@ -343,10 +358,7 @@ export class KeyValueStorage implements Storage {
       const fullKey = peerPrefix + key;
       this.#unsynced.set(fullKey, value === undefined ? undefined : withChecksum(fullKey, value));
     }
-    for (const [key, value] of this.#unsynced) {
-      if (value === undefined) into.remove(key);
-      else into.put(key, value);
-    }
+    for (const [key, value] of this.#unsynced) this.#setMeta(into, key, value);
   }
 
   #compact(into: EngineBatch, point: SnapshotPoint): void {
@@ -358,21 +370,39 @@ export class KeyValueStorage implements Storage {
   }
 
   #removeEntries(into: EngineBatch, from: number, last: number): void {
+    if (from > last) return;
     for (let index = from; index <= last; index += 1) into.remove(logKey(index));
+    this.#ledger.removeEntries(from - this.#logBase - 1, last - from + 1);
+  }
+
+  /** Writes the hard state or a record under meta/. Undefined removes it. */
+  #setMeta(into: EngineBatch, key: string, record: Buffer | undefined): void {
+    if (record === undefined) into.remove(key);
+    else into.put(key, record);
+    this.#ledger.setMeta(key, record);
+  }
+
+  /** Every batch has the totals. They stay right if an unsynced batch is lost, because the next one repeats its records. */
+  #storeTotals(into: EngineBatch): void {
+    this.#ledger.store(into, this.recovered.starts, this.#writes.number);
   }
 
   /** Stores which generation is active, and the number of the last staging batch, so that recovery can tell if a part of it is lost. */
   #writeGeneration(into: EngineBatch): void {
-    into.put(keys.generation, encodePair(keys.generation, this.#generation, this.#stagingChain.number));
+    this.#setMeta(
+      into,
+      keys.generation,
+      encodePair(keys.generation, this.#generation, this.#stagingChain.number),
+    );
   }
 
   #setLogBase(into: EngineBatch, point: SnapshotPoint): void {
-    into.put(keys.logBase, withChecksum(keys.logBase, encodeSnapshotPoint(point)));
+    this.#setMeta(into, keys.logBase, withChecksum(keys.logBase, encodeSnapshotPoint(point)));
     this.#logBase = point.index;
   }
 
   #setApplied(into: EngineBatch, { index, term }: Position): void {
-    into.put(keys.applied, encodePair(keys.applied, index, term));
+    this.#setMeta(into, keys.applied, encodePair(keys.applied, index, term));
     this.#applied = { index, term };
   }
 
@@ -398,30 +428,33 @@ export class KeyValueStorage implements Storage {
   async openSnapshot(
     configuration: Configuration | ((applied: LogIndex) => Configuration),
   ): Promise<SnapshotReader> {
-    assert(!this.#closed, 'a snapshot was opened after the storage was closed');
-    const written = this.#applied.index;
-    // Wait for the current write, so that the snapshot includes it. If it fails, the disk's content is unknown.
-    await this.#writeInProgress?.catch(() => undefined);
-    if (this.#failure !== undefined) throw this.#failure;
-    const { where } = this.#engine;
-    const view = await this.#engine.view();
+    const { view, batchNumber } = await this.#viewOfAllWrites();
     try {
-      const [generation] = (await readRecord(view, where, keys.generation, decodePair)) ?? [noGeneration];
-      if (generation === noGeneration) throw damaged(where, `the record "${keys.generation}" is missing`);
-      const { index, term } =
-        (await readRecord(view, where, keys.applied, decodePosition)) ?? emptyLogPosition;
-      if (index < written)
-        throw damaged(where, `its state is at entry ${index}, but entry ${written} was written`);
-      const point = {
-        index,
-        term,
-        configuration: typeof configuration === 'function' ? configuration(index) : configuration,
-      };
-      return new ViewSnapshotReader(point, view, this.#recordsIn(view, generation));
+      return await snapshotOfView(this.#engine.where, view, batchNumber, configuration);
     } catch (error) {
       await view.close();
       throw error;
     }
+  }
+
+  async *check(): AsyncGenerator<number, void, undefined> {
+    const { view, batchNumber } = await this.#viewOfAllWrites();
+    try {
+      yield* checkView(this.#engine.where, view, batchNumber);
+    } finally {
+      await view.close();
+    }
+    yield* this.#engine.checkFiles();
+  }
+
+  /** Also returns the number of a synced batch that the view must have. */
+  async #viewOfAllWrites(): Promise<{ readonly view: View; readonly batchNumber: number }> {
+    assert(!this.#closed, 'the storage was read after it was closed');
+    const batchNumber = this.#writes.number;
+    // Wait for the current write, so that the view includes it. If it fails, the disk's content is unknown.
+    await this.#writeInProgress?.catch(() => undefined);
+    if (this.#failure !== undefined) throw this.#failure;
+    return { view: await this.#engine.view(), batchNumber };
   }
 
   get failure(): FuturestoreError | undefined {

@@ -27,9 +27,13 @@ const under = (prefix: string): KeyRange => ({ from: `${prefix}/`, below: `${pre
 
 export const keys = {
   hardState: 'hard_state',
+  /** See ledger.ts. */
+  totals: 'meta/checksums',
   identity: 'meta/identity',
   /** How often the directory was opened. */
   starts: 'meta/run',
+  /** The last of these starts that has kept totals. Without it, a loss of the totals would look as if an earlier release had run. */
+  lastStartWithTotals: 'meta/run_with_checksums',
   /** The incarnations (process lifetimes) of the server that have used it. */
   lineage: 'meta/lineage',
   /** If present, why the directory must no longer be used. */
@@ -41,18 +45,18 @@ export const keys = {
 } as const;
 
 export const logPrefix = 'log/';
-export const metaRange = under('meta');
+export const metaPrefix = 'meta/';
 /** These keys are in the meta range, where versions that do not know them ignore them. */
 export const peerPrefix = 'meta/peer/';
 export const stateRange = under('state');
-export const batchRange = (lane: string): KeyRange => under(`batch/${lane}`);
+export const batchPrefix = (lane: string): string => `batch/${lane}/`;
 /** The keys that begin with a prefix. All keys are ASCII. */
 export const rangeOf = (prefix: string): KeyRange => ({ from: prefix, below: `${prefix}\x7f` });
 export const wholeRange = rangeOf('');
 
 export const logKey = (index: number): string => `${logPrefix}${digits(index, numberDigits)}`;
 export const batchKey = (lane: string, number: number): string =>
-  `batch/${lane}/${digits(number, numberDigits)}`;
+  `${batchPrefix(lane)}${digits(number, numberDigits)}`;
 export const statePrefix = (generation: number): string => `state/${digits(generation, generationDigits)}/`;
 export const generationRange = (generation: number): KeyRange =>
   under(`state/${digits(generation, generationDigits)}`);

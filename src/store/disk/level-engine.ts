@@ -1,19 +1,18 @@
 /** The `Engine` on LevelDB: its tuning, the checks before it is opened, and its errors. */
-import { access, constants, mkdir } from 'node:fs/promises';
+import { access, constants, mkdir, readdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Level } from 'level';
-import { withoutSnapshot } from '../../lib/leveldb/index.ts';
+import { findUnusableFile, withoutSnapshot } from '../../lib/leveldb/index.ts';
 import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { damaged } from './damage.ts';
-import type { Cursor, Engine, EngineBatch, View } from './engine.ts';
+import { damaged, unusableFile } from './damage.ts';
+import type { Engine, EngineBatch, View } from './engine.ts';
 import type { KeyRange } from './keyspaces.ts';
 import { LevelCompactor } from './level-compaction.ts';
-import { LevelCursor } from './level-cursor.ts';
-import { checkLevelFiles, discardHalfCreatedDatabase } from './level-files.ts';
+import { checkLevelFiles, checkOpenLevelFiles, discardHalfCreatedDatabase } from './level-files.ts';
 import { LevelFlusher, type NativeDatabase } from './level-flush.ts';
 import { openLevelView } from './level-view.ts';
-import { SyncedMark } from './synced-mark.ts';
+import { SyncedMark, syncedMarkName } from './synced-mark.ts';
 
 type Database = Level<string, Buffer>;
 
@@ -167,7 +166,7 @@ export class LevelEngine implements Engine {
   }
 
   /**
-   * Throws DATA_IN_USE, DATA_DAMAGED, CONFIGURATION_INVALID if the directory cannot be created or written to, and
+   * Throws DATA_IN_USE, DATA_DAMAGED, CONFIGURATION_INVALID if the directory or a file may not be used, and
    * UNAVAILABLE if the disk is full or fails.
    */
   static async open(
@@ -178,6 +177,8 @@ export class LevelEngine implements Engine {
     await prepareDirectory(directory);
     let mark: SyncedMark;
     try {
+      const problem = await findUnusableFile(directory, [syncedMarkName]);
+      if (problem !== undefined) throw unusableFile(problem);
       mark = new SyncedMark(directory);
       const hasSyncedBefore = mark.numberAtStartup !== undefined;
       // A power failure during the very first start can leave an empty database that LevelDB cannot open. Start again in that case.
@@ -215,10 +216,6 @@ export class LevelEngine implements Engine {
     return new LevelBatch(this.#database, this.#flusher, this.#compactor);
   }
 
-  cursor(range: KeyRange): Cursor {
-    return new LevelCursor(this.#database, range);
-  }
-
   async lastKey({ from, below }: KeyRange): Promise<string | undefined> {
     const [key] = await withoutSnapshot(this.#database, (snapshot) =>
       this.#database.keys({ gte: from, lt: below, reverse: true, limit: 1, snapshot }),
@@ -228,6 +225,12 @@ export class LevelEngine implements Engine {
 
   view(): Promise<View> {
     return openLevelView(this.#database, this.#flusher);
+  }
+
+  async *checkFiles(): AsyncGenerator<number, void, undefined> {
+    if (!(await readdir(this.where)).includes(syncedMarkName))
+      throw damaged(this.where, `the file ${syncedMarkName} is missing`);
+    yield* checkOpenLevelFiles(this.where);
   }
 
   async flush(): Promise<void> {
@@ -254,6 +257,8 @@ export class LevelEngine implements Engine {
   }
 
   async close(): Promise<void> {
+    // The next start must not need the log, which a cleanup job may have deleted. If the flush fails, that start checks what is left.
+    await this.#flusher.flush().catch(() => false);
     await this.#database.close();
     await this.#mark.close();
   }

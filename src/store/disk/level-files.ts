@@ -1,49 +1,52 @@
 /**
- * Checks LevelDB's files before LevelDB opens them. LevelDB checks the checksums of its tables only with an option that
+ * Checks LevelDB's files, before LevelDB opens them and while it runs. LevelDB checks the checksums of its tables only with an option that
  * its binding for Node.js does not have. Without the check, a flipped bit could change a sequence number or turn a value
  * into a deletion, and a record would be gone without a trace. A compaction would then give the damaged blocks new
  * checksums.
  */
 import { open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { maskedCrc32c } from './crc32c.ts';
-import { damaged } from './damage.ts';
+import { fileProblem } from '../../lib/leveldb/index.ts';
+import { codeOf } from '../../lib/values/index.ts';
+import { damaged, unusableFile } from './damage.ts';
 import {
   blockTrailerBytes,
   footerBytes,
   handlesIn,
+  hasRightChecksum,
   readFooter,
   tableName,
   tablesIn,
   type BlockHandle,
+  type LiveTable,
 } from './level-format.ts';
 
 /** Builds the DATA_DAMAGED error for the file being checked. `what` completes the sentence "the file NAME …". */
 type DamageErrorFactory = (what: string) => Error;
 
-const checkTable = (file: Buffer, damageError: DamageErrorFactory): void => {
+/** Yields the size of each block after checking it. */
+function* checkBlocks(file: Buffer, damageError: DamageErrorFactory): Generator<number, void, undefined> {
   const footer = readFooter(file.subarray(-footerBytes));
   if (footer === undefined) throw damageError('has no valid footer');
   const dataEnd = file.length - footerBytes;
   let checkedBytes = 0;
-  const checkBlock = (handle: BlockHandle): void => {
+  const checkBlock = (handle: BlockHandle): number => {
     const { offset, size } = handle;
-    const end = offset + size;
-    if (end + blockTrailerBytes > dataEnd) throw damageError(`has a block beyond its end at byte ${offset}`);
-    // The checksum covers the block and the byte that says how it is compressed.
-    if (file.readUInt32LE(end + 1) !== maskedCrc32c(file, offset, end + 1)) {
+    if (offset + size + blockTrailerBytes > dataEnd)
+      throw damageError(`has a block beyond its end at byte ${offset}`);
+    if (!hasRightChecksum(file, handle))
       throw damageError(`has a block with a wrong checksum at byte ${offset}`);
-    }
     checkedBytes += size + blockTrailerBytes;
+    return size;
   };
   // The footer locates the metaindex and index blocks, which together list all other blocks.
   for (const root of footer) {
-    checkBlock(root);
-    for (const handle of handlesIn(file, root)) checkBlock(handle);
+    yield checkBlock(root);
+    for (const handle of handlesIn(file, root)) yield checkBlock(handle);
   }
   if (checkedBytes !== dataEnd)
     throw damageError(`has ${dataEnd} bytes of blocks, ${checkedBytes} of them in use`);
-};
+}
 
 /** Most tables have about 2 MiB. */
 const bufferBytesMin = 4 * 1024 * 1024;
@@ -75,28 +78,65 @@ class FileReader {
   }
 }
 
-/** Reads a file and returns the result of `check`. An unreadable or malformed file is reported as damaged. */
-const checkFile = async <Result>(
-  reader: FileReader,
-  directory: string,
-  name: string,
-  check: (file: Buffer, damageError: DamageErrorFactory) => Result,
-): Promise<Result> => {
-  const path = join(directory, name);
-  const damageError = (what: string, cause?: unknown): Error =>
-    damaged(directory, `the file ${name} ${what}`, cause);
-  let file: Buffer;
-  try {
-    file = await reader.read(path);
-  } catch (error) {
-    throw damageError('cannot be read', error);
+/** One of the database's files. */
+class LevelFile {
+  readonly #directory: string;
+  readonly #name: string;
+
+  constructor(directory: string, name: string) {
+    this.#directory = directory;
+    this.#name = name;
   }
-  try {
-    return check(file, damageError);
-  } catch (error) {
-    // A RangeError means that a number points outside of the file.
-    throw error instanceof RangeError ? damageError(`is malformed (${error.message})`, error) : error;
+
+  readonly damageError = (what: string, cause?: unknown): Error =>
+    damaged(this.#directory, `the file ${this.#name} ${what}`, cause);
+
+  /** Undefined if the file is missing. */
+  async read(reader: FileReader): Promise<Buffer | undefined> {
+    const path = join(this.#directory, this.#name);
+    try {
+      return await reader.read(path);
+    } catch (error) {
+      if (codeOf(error) === 'ENOENT') return undefined;
+      throw unusableFile(await fileProblem(path, error));
+    }
   }
+
+  /** What to throw for an error of parsing. A RangeError means that a number points outside of the file. */
+  errorFor(error: unknown): unknown {
+    return error instanceof RangeError ? this.damageError(`is malformed (${error.message})`, error) : error;
+  }
+
+  async parse<Result>(parse: (content: Buffer, damageError: DamageErrorFactory) => Result): Promise<Result> {
+    const content = await this.read(new FileReader());
+    if (content === undefined) throw this.damageError('is missing');
+    try {
+      return parse(content, this.damageError);
+    } catch (error) {
+      throw this.errorFor(error);
+    }
+  }
+
+  /** Checks the content of a table, and yields the size of each block. */
+  *checkTable(content: Buffer | undefined, { bytes }: LiveTable): Generator<number, void, undefined> {
+    if (content === undefined) throw this.damageError('is missing');
+    if (content.length !== bytes) throw this.damageError(`has ${content.length} bytes instead of ${bytes}`);
+    try {
+      yield* checkBlocks(content, this.damageError);
+    } catch (error) {
+      throw this.errorFor(error);
+    }
+  }
+}
+
+/** CURRENT names the manifest, and the manifest lists the tables. */
+const liveTables = async (directory: string): Promise<readonly LiveTable[]> => {
+  const manifest = await new LevelFile(directory, 'CURRENT').parse((file, damageError) => {
+    const match = /^(MANIFEST-\d+)\n$/.exec(file.toString('latin1'));
+    if (match?.[1] === undefined) throw damageError('names no manifest');
+    return match[1];
+  });
+  return new LevelFile(directory, manifest).parse(tablesIn);
 };
 
 const firstManifest = 'MANIFEST-000001';
@@ -126,24 +166,28 @@ export const checkLevelFiles = async (directory: string, hadData: boolean): Prom
     if (hadData || hasTables) throw damaged(directory, "LevelDB's file CURRENT is missing");
     return;
   }
-  const reader = new FileReader();
-  // CURRENT names the manifest, and the manifest lists the tables.
-  const manifest = await checkFile(reader, directory, 'CURRENT', (file, damageError) => {
-    const match = /^(MANIFEST-\d+)\n$/.exec(file.toString('latin1'));
-    if (match?.[1] === undefined) throw damageError('names no manifest');
-    return match[1];
-  });
-  const tables = await checkFile(reader, directory, manifest, tablesIn);
   // Both readers below take their tables from this one iterator.
-  const unchecked = tables.values();
-  const checkTables = async (tableReader: FileReader): Promise<void> => {
-    for (const { number, bytes } of unchecked) {
-      await checkFile(tableReader, directory, tableName(number, names), (file, damageError) => {
-        if (file.length !== bytes) throw damageError(`has ${file.length} bytes instead of ${bytes}`);
-        checkTable(file, damageError);
-      });
+  const unchecked = (await liveTables(directory)).values();
+  const checkTables = async (reader: FileReader): Promise<void> => {
+    for (const table of unchecked) {
+      const file = new LevelFile(directory, tableName(table.number, names));
+      Array.from(file.checkTable(await file.read(reader), table));
     }
   };
   // One file is read while another one is being checked.
-  await Promise.all([checkTables(reader), checkTables(new FileReader())]);
+  await Promise.all([checkTables(new FileReader()), checkTables(new FileReader())]);
 };
+
+/** The same checks for a database that is in use. Yields the size of each block. */
+export async function* checkOpenLevelFiles(directory: string): AsyncGenerator<number, void, undefined> {
+  const names = new Set(await readdir(directory));
+  const reader = new FileReader();
+  for (const table of await liveTables(directory)) {
+    const file = new LevelFile(directory, tableName(table.number, names));
+    const content = await file.read(reader);
+    // A compaction takes a table off the manifest before it deletes the file.
+    const isCompacted =
+      content === undefined && (await liveTables(directory)).every(({ number }) => number !== table.number);
+    if (!isCompacted) yield* file.checkTable(content, table);
+  }
+}

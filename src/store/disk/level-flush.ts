@@ -2,13 +2,12 @@
  * Moves completed writes from LevelDB's write-ahead log into synced tables.
  *
  * Compacting an empty range is the only way to request that, and it reports no failure. The request also waits in the queue of writes, and
- * is skipped if a write ahead of it takes it into its group. So the result is verified: LevelDB deletes a log once its table is durable.
+ * is skipped if a write ahead of it takes it into its group. So the result is verified: LevelDB starts a new log, and deletes
+ * the old one once its table is durable.
  */
-import { readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readdir } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Level } from 'level';
-import { hasErrorCode } from '../../protocol/index.ts';
 import { rangeOf } from './keyspaces.ts';
 
 type Database = Level<string, Buffer>;
@@ -28,17 +27,8 @@ const attemptsMax = 100;
 /** The time for a request to reach LevelDB's queue. Batches do not wait for the whole flush, which can take seconds. */
 const headStartMs = 5;
 
-const logsWithData = async (directory: string): Promise<readonly string[]> => {
-  const logs: string[] = [];
-  for (const name of await readdir(directory)) {
-    try {
-      if (name.endsWith('.log') && (await stat(join(directory, name))).size > 0) logs.push(name);
-    } catch (error) {
-      if (!hasErrorCode(error, 'ENOENT')) throw error;
-    }
-  }
-  return logs;
-};
+const logsIn = async (directory: string): Promise<readonly string[]> =>
+  (await readdir(directory)).filter((name) => /^\d+\.log$/.test(name));
 
 export class LevelFlusher {
   readonly #database: NativeDatabase;
@@ -65,13 +55,14 @@ export class LevelFlusher {
   /** Returns whether the tables now have all writes that completed before the call. */
   async flush(): Promise<boolean> {
     const { location } = this.#database;
-    let logs = await logsWithData(location);
-    for (let attempt = 0; logs.length > 0 && attempt < attemptsMax; attempt += 1) {
+    // Missing or empty logs do not mean that there is nothing to flush: a cleanup job may have deleted or emptied them.
+    const before = await logsIn(location);
+    for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       await (attempt === 0 ? this.#request() : this.#requestAheadOfBatches());
-      const names = await readdir(location);
-      logs = logs.filter((name) => names.includes(name));
+      const logs = await logsIn(location);
+      if (logs.length > 0 && !logs.some((name) => before.includes(name))) return true;
     }
-    return logs.length === 0;
+    return false;
   }
 
   #request(): Promise<void> {

@@ -108,15 +108,14 @@ class VarintReader {
     throw new RangeError('a number has more than ten bytes');
   }
 
-  skip(length: number): void {
+  bytes(length: number): Buffer {
     if (this.#at + length > this.#end) throw new RangeError('a string is truncated');
     this.#at += length;
+    return this.#bytes.subarray(this.#at - length, this.#at);
   }
 
   string(): Buffer {
-    const length = this.varint();
-    this.skip(length);
-    return this.#bytes.subarray(this.#at - length, this.#at);
+    return this.bytes(this.varint());
   }
 }
 
@@ -206,8 +205,12 @@ const readHandle = (reader: VarintReader): BlockHandle => ({
   size: reader.varint(),
 });
 
-/** The values of an index or metaindex block, which are handles. */
-export const handlesIn = (file: Buffer, { offset, size }: BlockHandle): BlockHandle[] => {
+/** Whether the block's trailer has its checksum, which also covers the byte that says how the block is compressed. */
+export const hasRightChecksum = (file: Buffer, { offset, size }: BlockHandle): boolean =>
+  file.readUInt32LE(offset + size + 1) === maskedCrc32c(file, offset, offset + size + 1);
+
+/** The values of an index or metaindex block, which are handles. With `fromKey`, it omits an index's blocks that have only lower keys. */
+export const handlesIn = (file: Buffer, { offset, size }: BlockHandle, fromKey?: Buffer): BlockHandle[] => {
   // A block ends with its restart offsets and their count, of four bytes each. They are not needed here.
   const restartCountAt = offset + size - 4;
   const entriesEnd = restartCountAt - 4 * file.readUInt32LE(restartCountAt);
@@ -217,8 +220,10 @@ export const handlesIn = (file: Buffer, { offset, size }: BlockHandle): BlockHan
     entries.varint(); // bytes shared with the key before
     const keyBytes = entries.varint();
     entries.varint(); // bytes of the value, which is the handle
-    entries.skip(keyBytes);
-    handles.push(readHandle(entries));
+    // An index stores whole keys, each at least as high as all keys of its block.
+    const key = entries.bytes(keyBytes);
+    const handle = readHandle(entries);
+    if (fromKey === undefined || userKey(key).compare(fromKey) >= 0) handles.push(handle);
   }
   return handles;
 };

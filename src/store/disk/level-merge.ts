@@ -12,6 +12,7 @@ import {
   blockTrailerBytes,
   footerBytes,
   handlesIn,
+  hasRightChecksum,
   internalKeyBytes as keySuffixBytes,
   readFooter,
   type BlockHandle,
@@ -113,8 +114,13 @@ class SortedRun {
     if (footer === undefined) throw new RangeError(`table ${table.number} has no valid footer`);
     // The footer's second handle locates the index block, which lists the data blocks.
     const [, { offset, size }] = footer;
-    const index = await this.#read(table, offset, Buffer.alloc(size));
-    this.#remainingBlocks = handlesIn(index, { offset: 0, size }).reverse();
+    // The footer has no checksum.
+    if (endOfBlock({ offset, size }) > table.bytes)
+      throw new RangeError(`table ${table.number} has its index beyond its end`);
+    const index = await this.#read(table, offset, Buffer.alloc(size + blockTrailerBytes));
+    if (!hasRightChecksum(index, { offset: 0, size }))
+      throw new RangeError(`table ${table.number} has an index with a wrong checksum`);
+    this.#remainingBlocks = handlesIn(index, { offset: 0, size }, this.#prefix).reverse();
   }
 
   /** Reads as many of the next blocks as fit into `chunkBytes`, and at least one. */
@@ -148,6 +154,10 @@ class SortedRun {
     const from = block.offset - this.#chunkFileOffset;
     const end = from + block.size;
     if (from < 0 || end + blockTrailerBytes > this.chunk.length) return false;
+    if (!hasRightChecksum(this.chunk, { offset: from, size: block.size }))
+      throw new RangeError(
+        `table ${this.#table?.number} has a block with a wrong checksum at byte ${block.offset}`,
+      );
     // The trailer's first byte is the compression type.
     if (this.chunk[end] !== 0) throw new RangeError('a block is compressed');
     this.#remainingBlocks.pop();
@@ -196,7 +206,7 @@ class SortedRun {
     this.sequence = readUInt56LE(key, this.keyLength + 1);
     this.#readAt = this.valueTo;
     // The position can change only if the key differs from the previous one within the length of the prefix.
-    if (sharedKeyBytes < this.#prefix.length) this.#position = this.#positionOfKey();
+    if (sharedKeyBytes <= this.#prefix.length) this.#position = this.#positionOfKey();
   }
 
   #positionOfKey(): PrefixPosition {

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import type { Level } from 'level';
+import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import type { PackedRecords } from '../../protocol/index.ts';
 import { damaged } from './damage.ts';
 import type { View } from './engine.ts';
@@ -40,10 +41,12 @@ class TablesView implements View {
 
 /** The fallback if the tables are incomplete or cannot all be opened. It has a single iterator, because several would need a snapshot. */
 class IteratorView implements View {
+  readonly #directory: string;
   readonly #cursor: LevelCursor;
   #isReading = false;
 
   constructor(database: Database) {
+    this.#directory = database.location;
     this.#cursor = new LevelCursor(database, wholeRange);
   }
 
@@ -53,6 +56,10 @@ class IteratorView implements View {
     try {
       await this.#cursor.moveTo(rangeOf(prefix));
       yield* packedRows(this.#cursor, prefix.length);
+    } catch (error) {
+      throw codeOf(error) === 'LEVEL_CORRUPTION'
+        ? damaged(this.#directory, `LevelDB reports "${errorMessage(error)}"`, error)
+        : error;
     } finally {
       this.#isReading = false;
     }

@@ -220,6 +220,20 @@ export class MemoryDisk {
     return this.#current.delete(key);
   }
 
+  /** The keys with this prefix whose records have been replaced or removed since `copy` was made, in order. */
+  keysChangedSince(copy: MemoryDisk, prefix = ''): readonly string[] {
+    return copy.keys(prefix).filter((key) => this.#current.get(key) !== copy.#current.get(key));
+  }
+
+  /** Brings back the version of a record that `copy` has, as LevelDB does if it loses a later version or a deletion. */
+  reviveRecord(key: string, copy: MemoryDisk): void {
+    const value = copy.#current.get(key);
+    assert(value !== undefined, `${copy.name} has no record ${key}`);
+    this.#makeAllDurable();
+    this.#durable.set(key, value);
+    this.#current.set(key, value);
+  }
+
   /** The next `count` writes report success, but store nothing. */
   loseNextWrites(count: number): void {
     this.#writesToLose = count;
@@ -281,7 +295,6 @@ export class MemoryDisk {
           write: (sync) => writeIfAlive({ operations, sync, isFlush: false }),
         };
       },
-      cursor: (range) => cursorOver(this.#current, range),
       lastKey: (range) => Promise.resolve(keysIn(this.#current, range).at(-1)),
       view: (): Promise<View> => {
         const snapshot = new Map(this.#current);
@@ -290,6 +303,7 @@ export class MemoryDisk {
           close: () => Promise.resolve(),
         });
       },
+      checkFiles: () => [],
       flush: () => writeIfAlive({ operations: [], sync: true, isFlush: true }),
       bufferBytes: 0,
       usedBytes: () => Promise.resolve(0),

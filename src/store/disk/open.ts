@@ -40,7 +40,7 @@ const openOn = async (
  * - DATA_FOREIGN if the data belongs to another cluster or member,
  * - DATA_OUTDATED if the data was marked as outdated,
  * - DATA_IN_USE if another process has it open,
- * - CONFIGURATION_INVALID if the directory cannot be created or written to,
+ * - CONFIGURATION_INVALID if the directory cannot be created or written to, or a file has the wrong owner,
  * - UNAVAILABLE if the disk is full or fails.
  */
 export const openStorage = async ({ directory, identity }: StorageOptions): Promise<Storage> =>

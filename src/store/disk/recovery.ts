@@ -9,21 +9,12 @@ import type { Entry, HardState, LogIndex, SnapshotPoint, Term } from '../raft/in
 import { FuturestoreError, allocateLongLived } from '../../protocol/index.ts';
 import { BatchChain } from './batch-chain.ts';
 import { damaged } from './damage.ts';
-import type { Engine, Row, View } from './engine.ts';
-import { allRows } from './engine.ts';
-import {
-  generationOf,
-  keys,
-  logKey,
-  logPrefix,
-  metaRange,
-  peerPrefix,
-  stateRange,
-  wholeRange,
-} from './keyspaces.ts';
+import type { Engine, View } from './engine.ts';
+import { generationOf, keys, logKey, logPrefix, stateRange, wholeRange } from './keyspaces.ts';
+import { checkTotal, type Ledger } from './ledger.ts';
+import { MetaRecords } from './meta-records.ts';
 import { decodeHardState, decodeSnapshotPoint } from './points.ts';
 import {
-  decodeRecord,
   decodeEntry,
   decodeIdentity,
   decodeNumbers,
@@ -43,8 +34,6 @@ export const emptyLogPosition: Position = { index: asLogIndex(0), term: asTerm(0
 
 /** Generations start at 1. */
 const noGeneration = 0;
-
-type RawRecord = Row[1];
 
 export interface DiskContents {
   readonly identity: DiskIdentity;
@@ -66,6 +55,8 @@ export interface DiskContents {
   readonly generation: number;
   /** The highest generation that any record belongs to. */
   readonly generationHighest: number;
+  /** Its total of the state has not been compared with the records yet. */
+  readonly ledger: Ledger;
 }
 
 const checkIdentity = (where: string, found: DiskIdentity, expected: StorageIdentity): void => {
@@ -90,7 +81,7 @@ const checkIdentity = (where: string, found: DiskIdentity, expected: StorageIden
 export const outdatedDataAdvice = (member: number): string =>
   `Move the data directory aside, and run futurestore member list. If member ${member} is reachable, it runs on another host: ` +
   "keep it, and install this host's own files (futurestore host-files NAME). " +
-  'Otherwise replace the member (futurestore member replace NAME); the other servers have the data.';
+  'Otherwise replace the member (futurestore member replace NAME), or restore a snapshot if the other servers have no leader.';
 
 const checkNotOutdated = (where: string, { member }: StorageIdentity, why: string | undefined): void => {
   if (why === undefined) return;
@@ -114,7 +105,7 @@ const checkNoWritesLost = ({ where, syncedMark }: Engine, writes: BatchChain): v
 };
 
 /** Throws if LevelDB has silently lost batches of the installed snapshot. `stagedBatches` is the count recorded at its installation. */
-const checkNoSnapshotPartsLost = (where: string, staging: BatchChain, stagedBatches: number): void => {
+export const checkNoSnapshotPartsLost = (where: string, staging: BatchChain, stagedBatches: number): void => {
   if (staging.number < stagedBatches) {
     throw damaged(
       where,
@@ -131,7 +122,7 @@ const lastingCopy = (record: Buffer): Buffer => {
 };
 
 /** `base` is the position just before the log's first entry. */
-const readLog = async (where: string, view: View, base: Position): Promise<Entry[]> => {
+const readLog = async (where: string, view: View, base: Position, ledger: Ledger): Promise<Entry[]> => {
   const entries: Entry[] = [];
   for await (const page of view.rows(logPrefix)) {
     for (const { key, record } of page) {
@@ -148,6 +139,7 @@ const readLog = async (where: string, view: View, base: Position): Promise<Entry
         );
       }
       entries.push(entry);
+      ledger.appendEntry(record);
     }
   }
   return entries;
@@ -209,30 +201,6 @@ const checkHardStateMatchesLog = (
   }
 };
 
-/** The range that contains only the key of Raft's hard state, which is not among the meta records. */
-const hardStateRange = { from: keys.hardState, below: `${keys.hardState}\0` };
-
-const hardStateOf = (where: string, row: Row | undefined): HardState | undefined => {
-  if (row === undefined) return undefined;
-  const [, record] = row;
-  return decodeRecord(where, keys.hardState, record, decodeHardState);
-};
-
-const readPeers = (
-  where: string,
-  metaRecords: ReadonlyMap<string, RawRecord>,
-): DiskContents['peerRecords'] => {
-  const records = new Map<string, Uint8Array>();
-  for (const [key, record] of metaRecords) {
-    if (key.startsWith(peerPrefix))
-      records.set(
-        key.slice(peerPrefix.length),
-        decodeRecord(where, key, record, (content) => content),
-      );
-  }
-  return records;
-};
-
 /** `view` has everything that is on the disk. Returns `undefined` for a new disk. Throws DATA_DAMAGED, DATA_FOREIGN or DATA_OUTDATED. */
 export const readDisk = async (
   engine: Engine,
@@ -240,12 +208,8 @@ export const readDisk = async (
   expected: StorageIdentity,
 ): Promise<DiskContents | undefined> => {
   const { where } = engine;
-  const metaRecords = new Map<string, RawRecord>(await allRows(engine, metaRange));
-  const readMeta = <Value>(key: string, decode: (content: Buffer) => Value): Value | undefined => {
-    const record = metaRecords.get(key);
-    return record === undefined ? undefined : decodeRecord(where, key, record, decode);
-  };
-  const identity = readMeta(keys.identity, decodeIdentity);
+  const meta = await MetaRecords.read(where, view);
+  const identity = meta.get(keys.identity, decodeIdentity);
   if (identity === undefined) {
     if (engine.syncedMark !== undefined || (await engine.lastKey(wholeRange)) !== undefined) {
       throw damaged(where, `the record "${keys.identity}" is missing, but other records exist`);
@@ -254,30 +218,31 @@ export const readDisk = async (
   }
   checkIdentity(where, identity, expected);
   // This record exists if the disk was found to be an old copy.
-  const outdatedReason = readMeta(keys.outdated, (content) => content.toString());
+  const outdatedReason = meta.get(keys.outdated, (content) => content.toString());
   checkNotOutdated(where, identity, outdatedReason);
 
-  const writes = await BatchChain.recover(engine, 'writes');
-  const staging = await BatchChain.recover(engine, 'staging');
-  const [generation, stagedBatches] = readMeta(keys.generation, decodePair) ?? [noGeneration, 0];
-  // Only the first number of this pair, the start count, is used.
-  const starts = readMeta(keys.starts, decodePair)?.[0];
-  const lineage = readMeta(keys.lineage, decodeNumbers) ?? [];
-  const peerRecords = readPeers(where, metaRecords);
+  const writes = await BatchChain.recover(where, view, 'writes');
+  const staging = await BatchChain.recover(where, view, 'staging');
+  const [generation, stagedBatches] = meta.get(keys.generation, decodePair) ?? [noGeneration, 0];
+  const { starts, peerRecords } = meta;
+  const lineage = meta.get(keys.lineage, decodeNumbers) ?? [];
   checkNoWritesLost(engine, writes);
   checkNoSnapshotPartsLost(where, staging, stagedBatches);
   if (starts === undefined || generation === noGeneration)
     throw damaged(where, 'its start count or generation number is missing');
 
-  const snapshot = readMeta(keys.logBase, decodeSnapshotPoint);
-  const applied = readMeta(keys.applied, decodePosition) ?? emptyLogPosition;
+  const snapshot = meta.get(keys.logBase, decodeSnapshotPoint);
+  const applied = meta.get(keys.applied, decodePosition) ?? emptyLogPosition;
   const base = snapshot ?? emptyLogPosition;
-  const entries = await readLog(where, view, base);
+  const ledger = meta.toLedger();
+  const entries = await readLog(where, view, base, ledger);
   checkLogEnd(where, base.index + entries.length, writes);
-  const [hardStateRow] = await allRows(engine, hardStateRange);
-  const hardState = hardStateOf(where, hardStateRow);
+  const hardState = meta.get(keys.hardState, decodeHardState);
   checkAppliedIsInLog(where, base, entries, applied);
   checkHardStateMatchesLog(where, base, entries, hardState);
+  const totals = meta.checkedTotals(writes);
+  checkTotal(where, 'log entries', ledger.log, totals?.log);
+  ledger.state = totals?.state;
 
   // A snapshot that was received but not installed leaves keys of a later generation, which sort last.
   const lastStateKey = await engine.lastKey(stateRange);
@@ -296,5 +261,6 @@ export const readDisk = async (
     applied,
     generation,
     generationHighest,
+    ledger,
   };
 };

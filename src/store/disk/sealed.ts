@@ -1,25 +1,25 @@
 /** Records that start with a checksum: a CRC-32 over the record's name and content, so a misplaced record is detected. */
-import { crc32 } from 'node:zlib';
+import { recordChecksum } from '../../lib/checksums/index.ts';
 
 export const recordChecksumBytes = 4;
 
 /** Writes the checksum into the first four bytes of `record`. The rest is its content. */
 export const writeChecksum = (name: string, record: Buffer): void => {
-  record.writeUInt32BE(crc32(record.subarray(recordChecksumBytes), crc32(name)), 0);
+  record.writeUInt32BE(recordChecksum(name, record.subarray(recordChecksumBytes)), 0);
 };
 
 /** Returns the content, as a view of the same bytes, or `undefined` if the checksum is wrong. */
 export const verifyChecksum = (name: string, record: Buffer): Buffer | undefined => {
   if (record.length < recordChecksumBytes) return undefined;
   const content = record.subarray(recordChecksumBytes);
-  return record.readUInt32BE(0) === crc32(content, crc32(name)) ? content : undefined;
+  return record.readUInt32BE(0) === recordChecksum(name, content) ? content : undefined;
 };
 
 export const withChecksum = (name: string, content: Uint8Array): Buffer => {
   const record = Buffer.allocUnsafe(recordChecksumBytes + content.length);
   record.set(content, recordChecksumBytes);
   // The same checksum as in `writeChecksum`, without creating a view.
-  record.writeUInt32BE(crc32(content, crc32(name)), 0);
+  record.writeUInt32BE(recordChecksum(name, content), 0);
   return record;
 };
 

@@ -6,28 +6,32 @@
  * receiver.
  */
 import { crc32 } from 'node:zlib';
-import { PackedCursor, type PackedRecords } from '../../protocol/index.ts';
+import type { PackedRecords } from '../../protocol/index.ts';
 import type { LogIndex, SnapshotPoint } from '../raft/index.ts';
 import { checkedRecords } from './checked-records.ts';
 import type { Damage } from './damage.ts';
-import type { View } from './engine.ts';
+import { KeyOrderChecker } from './key-order.ts';
+import { PagePacker } from './page-packer.ts';
+import { encodeStateRecord } from './records.ts';
 import type { SnapshotPart, SnapshotReader } from './types.ts';
 
-/** Turns a view (the database at one moment) into snapshot parts, one for each page of records. */
-export class ViewSnapshotReader implements SnapshotReader {
+type Pages = AsyncGenerator<PackedRecords, void, undefined> | Generator<PackedRecords, void, undefined>;
+
+/** Makes a snapshot part of each page of records. The last part is returned only after the pages have ended without an error. */
+export class PageSnapshotReader implements SnapshotReader {
   readonly point: SnapshotPoint;
-  readonly #view: View;
-  readonly #pages: AsyncGenerator<PackedRecords, void, undefined>;
+  readonly #pages: Pages;
+  readonly #release: (() => Promise<void>) | undefined;
   /** The records of the next part, read ahead to know which part is the last. `undefined` before the first one, and after the last one. */
   #readAhead: Buffer | undefined;
   #nextPartNumber = 0;
   #recordsTotal = 0;
   #ended = false;
 
-  constructor(point: SnapshotPoint, view: View, pages: AsyncGenerator<PackedRecords, void, undefined>) {
+  constructor(point: SnapshotPoint, pages: Pages, release?: () => Promise<void>) {
     this.point = point;
-    this.#view = view;
     this.#pages = pages;
+    this.#release = release;
   }
 
   async #readPage(): Promise<Buffer | undefined> {
@@ -58,30 +62,32 @@ export class ViewSnapshotReader implements SnapshotReader {
   async close(): Promise<void> {
     this.#ended = true;
     await this.#pages.return();
-    await this.#view.close();
+    await this.#release?.();
   }
 }
 
-/** Whether key A sorts before key B. Both are ranges of `bytes`, because creating a million strings would double the time of the check. */
-const sortsBefore = (bytes: Buffer, startA: number, endA: number, startB: number, endB: number): boolean => {
-  const lengthA = endA - startA;
-  const lengthB = endB - startB;
-  const commonLength = Math.min(lengthA, lengthB);
-  for (let offset = 0; offset < commonLength; offset += 1) {
-    const byteA = bytes[startA + offset] ?? 0;
-    const byteB = bytes[startB + offset] ?? 0;
-    if (byteA !== byteB) return byteA < byteB;
+type Records = Iterable<{ readonly key: string; readonly value: Uint8Array }>;
+
+function* pagesOf(records: Records): Generator<PackedRecords, void, undefined> {
+  const page = new PagePacker();
+  for (const { key, value } of records) {
+    page.addRow(key, encodeStateRecord(key, value));
+    if (page.isFull) yield page.take();
   }
-  return lengthA < lengthB;
-};
+  if (!page.isEmpty) yield page.take();
+}
+
+/** A snapshot that needs no disk. The records must be in the order of their keys, and are taken as the parts are read. */
+export const snapshotOfRecords = (point: SnapshotPoint, records: Records): SnapshotReader =>
+  new PageSnapshotReader(point, pagesOf(records));
 
 /** Checks that each part of a snapshot follows the one before. */
 export class PartChecker {
   readonly #damage: Damage;
   readonly #snapshotIndex: LogIndex;
+  readonly #order = new KeyOrderChecker();
   #nextPartNumber = 0;
   #recordsTotal = 0;
-  #lastKey = '';
   #complete = false;
 
   /** `damage` turns a message into the error to throw, and adds where the parts came from. */
@@ -99,24 +105,6 @@ export class PartChecker {
     return this.#recordsTotal;
   }
 
-  /** Checks that the keys ascend, both from the previous part to this one and within this one. */
-  #checkOrder(cursor: PackedCursor, refuse: (what: string) => never): void {
-    const { bytes } = cursor;
-    if (!cursor.next()) return;
-    if (cursor.key() <= this.#lastKey) refuse(`has "${cursor.key()}" after "${this.#lastKey}"`);
-    // A key ends where its record starts.
-    let previousStart = cursor.keyFrom;
-    let previousEnd = cursor.recordFrom;
-    while (cursor.next()) {
-      const { keyFrom: start, recordFrom: end } = cursor;
-      if (!sortsBefore(bytes, previousStart, previousEnd, start, end))
-        refuse(`has "${cursor.key()}" after "${bytes.toString('latin1', previousStart, previousEnd)}"`);
-      previousStart = start;
-      previousEnd = end;
-    }
-    this.#lastKey = bytes.toString('latin1', previousStart, previousEnd);
-  }
-
   /** Returns the part's records. Throws if any is damaged, or if the part is not the next one. */
   check(part: SnapshotPart): PackedRecords {
     const name = `part ${part.number} of the snapshot at index ${this.#snapshotIndex}`;
@@ -128,7 +116,7 @@ export class PartChecker {
     if (crc32(part.records) !== part.checksum) refuse('has a wrong checksum');
     const { buffer, byteOffset, byteLength } = part.records;
     const records = checkedRecords(Buffer.from(buffer, byteOffset, byteLength), refuse);
-    this.#checkOrder(new PackedCursor(records), refuse);
+    this.#order.check(records, refuse);
     this.#recordsTotal += records.length;
     if (part.last && part.recordsTotal !== this.#recordsTotal) {
       refuse(`ends after ${this.#recordsTotal} records instead of ${part.recordsTotal}`);

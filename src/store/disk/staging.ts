@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { RunningTotal, type Total } from '../../lib/checksums/index.ts';
 import { PackedCursor, type PackedRecords } from '../../protocol/index.ts';
 import type { SnapshotPoint } from '../raft/index.ts';
 import type { BatchChain } from './batch-chain.ts';
-import { damaged } from './damage.ts';
+import { addPage } from './checked-state.ts';
+import { damagedTransfer } from './damage.ts';
 import type { Engine } from './engine.ts';
 import { generationRange, statePrefix } from './keyspaces.ts';
 import { PartChecker } from './snapshot-parts.ts';
@@ -23,6 +25,7 @@ export class GenerationStaging implements SnapshotStaging {
   readonly #chain: BatchChain;
   readonly #onFailure: (error: unknown) => void;
   readonly #checker: PartChecker;
+  readonly #total = new RunningTotal();
   /** The call of `add` that is in progress. */
   #adding: Promise<void> | undefined;
   /** The latest write to LevelDB. Except for the last part, it continues after `add` has returned. */
@@ -42,14 +45,16 @@ export class GenerationStaging implements SnapshotStaging {
     this.generation = generation;
     this.point = point;
     this.#onFailure = onFailure;
-    this.#checker = new PartChecker(
-      (what, cause) => damaged(engine.where, `in the received snapshot, ${what}`, cause),
-      point.index,
-    );
+    this.#checker = new PartChecker(damagedTransfer, point.index);
   }
 
   get complete(): boolean {
     return this.#state === 'complete';
+  }
+
+  /** The total of the records so far. */
+  get total(): Total {
+    return this.#total.total;
   }
 
   async add(part: SnapshotPart, onRecords?: (records: PackedRecords) => void): Promise<void> {
@@ -75,6 +80,7 @@ export class GenerationStaging implements SnapshotStaging {
     const records = this.#checker.check(part);
     // The callback may throw, so it runs before `#chain.link`: a batch that is numbered but never written would look lost.
     onRecords?.(records);
+    addPage(this.#total, records);
     const prefix = statePrefix(this.generation);
     const batch = this.#engine.batch();
     const record = new PackedCursor(records);

@@ -10,7 +10,7 @@ import {
   writeSafeInteger,
 } from './sealed.ts';
 
-const fileName = 'synced';
+export const syncedMarkName = 'synced';
 /** A checksum and a number. That is so short that no disk writes only a part of it. */
 const recordBytes = recordChecksumBytes + 8;
 
@@ -40,13 +40,13 @@ export class SyncedMark {
 
   constructor(directory: string) {
     this.#directory = directory;
-    const path = join(directory, fileName);
+    const path = join(directory, syncedMarkName);
     if (!existsSync(path)) return;
     const record = readFileSync(path);
     // The file was being created when the server crashed. Some file systems leave zeros after a loss of power. It counts as missing.
     if (record.every((byte) => byte === 0)) return;
-    const content = record.length === recordBytes ? verifyChecksum(fileName, record) : undefined;
-    if (content === undefined) throw damaged(directory, `the file ${fileName} has a wrong checksum`);
+    const content = record.length === recordBytes ? verifyChecksum(syncedMarkName, record) : undefined;
+    if (content === undefined) throw damaged(directory, `the file ${syncedMarkName} has a wrong checksum`);
     this.numberAtStartup = readSafeInteger(content, 0);
   }
 
@@ -68,7 +68,10 @@ export class SyncedMark {
 
   /** The first write is synced, because lost writes go unnoticed if the file is missing. */
   #writeFirst(): void {
-    this.#file = openSync(join(this.#directory, fileName), this.numberAtStartup === undefined ? 'w' : 'r+');
+    this.#file = openSync(
+      join(this.#directory, syncedMarkName),
+      this.numberAtStartup === undefined ? 'w' : 'r+',
+    );
     this.#lastStartedNumber = this.#latestNumber;
     writeSync(this.#file, this.#encodeLatest(), 0, recordBytes, 0);
     this.#syncFile(this.#file);
@@ -89,7 +92,7 @@ export class SyncedMark {
 
   #encodeLatest(): Buffer {
     writeSafeInteger(this.#record, this.#latestNumber, recordChecksumBytes);
-    writeChecksum(fileName, this.#record);
+    writeChecksum(syncedMarkName, this.#record);
     return this.#record;
   }
 

@@ -3,6 +3,7 @@
  *
  * The hard state is Raft's term, vote and commit index. A `SnapshotPoint` is a position in the log, with the members at that position.
  */
+import type { Total } from '../../lib/checksums/index.ts';
 import type { FuturestoreError, PackedRecords } from '../../protocol/index.ts';
 import type { Configuration, Entry, HardState, LogIndex, SnapshotPoint, Term } from '../raft/index.ts';
 
@@ -30,6 +31,8 @@ export interface WriteBatch {
    */
   readonly activate?: SnapshotPoint | undefined;
   readonly stateWrites: readonly StateWrite[];
+  /** The total of all state records after this batch. After `stateWrites` without it, missing records go unnoticed until one is given. */
+  readonly stateTotal?: Total | undefined;
   /** The last entry whose changes are in `stateWrites` or were written earlier. */
   readonly applied?: { readonly index: LogIndex; readonly term: Term } | undefined;
   /** Deletes the log up to this index, inclusive. The log then begins after this point. */
@@ -82,7 +85,7 @@ export interface SnapshotPart {
 /** The state at one applied index, read part by part. It must be closed. */
 export interface SnapshotReader {
   readonly point: SnapshotPoint;
-  /** A part has up to about 256 KiB. `undefined` after the last one. */
+  /** A part has up to about 256 KiB. `undefined` after the last one. If the state is damaged, it rejects before the last part. */
   next(): Promise<SnapshotPart | undefined>;
   close(): Promise<void>;
 }
@@ -108,7 +111,7 @@ export interface Storage {
   /** Lets go of the entries in `recovered`. Otherwise they would stay in memory after the log has been cut. */
   forgetEntries(): void;
   /** All records of the state as of `recovered.applied`, in the order of their keys. Only before the first write. Each
-   * part is valid until the next one is asked for.
+   * part is valid until the next one is asked for. Throws DATA_DAMAGED, at the latest instead of ending.
    */
   readState(): AsyncIterable<PackedRecords>;
   /**
@@ -124,6 +127,11 @@ export interface Storage {
   openSnapshot(
     configuration: Configuration | ((applied: LogIndex) => Configuration),
   ): Promise<SnapshotReader>;
+  /**
+   * Reads everything while writes continue, and throws DATA_DAMAGED if it is not as it was written. Yields the number of bytes read in
+   * each step, so that the caller can set the pace.
+   */
+  check(): AsyncIterable<number>;
   /** Discards an older staging that was not activated. */
   stageSnapshot(point: SnapshotPoint): Promise<SnapshotStaging>;
   /**

@@ -30,6 +30,7 @@ interface ServerGauges {
   readonly sessions: number;
   readonly streamedBytes: number;
   readonly draining: boolean;
+  readonly isDataDamaged: boolean;
   readonly clockAheadSeconds: number;
   readonly clusterTimeAheadSeconds: number;
 }
@@ -88,6 +89,7 @@ const gaugeTexts: Readonly<Record<GaugeName, readonly [name: string, help: strin
   connections: ['connections', 'Agents connected to this server'],
   sessions: ['sessions', 'Idempotency sessions in the store'],
   draining: ['draining', 'Whether this server is drained'],
+  isDataDamaged: ['data_damaged', 'Whether this server has found damage in its data directory'],
   clockAheadSeconds: [
     'clock_ahead_seconds',
     "How far this server's clock is ahead of the majority's; negative if it is behind",

@@ -18,6 +18,7 @@ import { ClusterVersion } from './members/cluster-version.ts';
 import { Commands } from './requests/commands.ts';
 import { CompactionPolicy } from './state/compaction.ts';
 import { Drain } from './agents/drain.ts';
+import { DiskWatch } from './state/disk-watch.ts';
 import { DiskWriter } from './state/disk-writer.ts';
 import { Eviction } from './state/eviction.ts';
 import { Founding } from './members/founding.ts';
@@ -46,6 +47,7 @@ import { createRequestHandlers } from './request-handlers.ts';
 import { RivalSessions } from './agents/rival-sessions.ts';
 import { SelfDescription } from './members/self-description.ts';
 import { SizeLimit } from './state/size-limit.ts';
+import { SnapshotSource } from './state/snapshot-source.ts';
 import type { SnapshotViews } from './state/snapshot-views.ts';
 import { Snapshots } from './state/snapshots.ts';
 import { PeerStatuses } from './members/peer-statuses.ts';
@@ -62,6 +64,9 @@ export class Components {
   readonly clock: ClusterClock;
   readonly clockOffset: ClockOffset;
   readonly writer: DiskWriter;
+  /** Finds damage in the data directory. */
+  readonly diskWatch: DiskWatch;
+  readonly snapshotSource: SnapshotSource;
   /** Sends messages to the other servers. */
   readonly outgoing: Outgoing;
   readonly sizeLimit: SizeLimit;
@@ -134,6 +139,14 @@ export class Components {
     });
     this.peerStatuses = new PeerStatuses(this.contacts);
     this.writer = this.#createDiskWriter();
+    this.diskWatch = new DiskWatch(options, parts.storage, loop.isRunning);
+    this.snapshotSource = new SnapshotSource({
+      storage: parts.storage,
+      watch: this.diskWatch,
+      state: this.state,
+      configurationAt: parts.raft.configurationAt,
+      revisionAt: (index) => this.writer.revisionAt(index),
+    });
     this.outgoing = this.#createOutgoing();
     this.sizeLimit = this.#createSizeLimit();
     this.commands = this.#createCommands();
@@ -408,6 +421,7 @@ export class Components {
       growth: this.growth,
       policyAgreement: this.policyAgreement,
       health: this.health,
+      diskWatch: this.diskWatch,
       sizeLimit: this.sizeLimit,
       statuses: this.peerStatuses,
       gateways: () => this.gateways,
@@ -485,7 +499,7 @@ export class Components {
 
   #createSnapshots(): Snapshots {
     const { self, environment, logger, metrics } = this.#options;
-    const { storage, transport, storeOptions, raft } = this.#parts;
+    const { storage, transport, storeOptions } = this.#parts;
     return new Snapshots({
       environment,
       storage,
@@ -493,7 +507,7 @@ export class Components {
       storeOptions,
       logger,
       metrics,
-      configurationAt: raft.configurationAt,
+      source: this.snapshotSource,
       compaction: this.compaction,
       onSent: (peer, ok) => this.#loop.stepRaft({ kind: 'snapshot_sent', peer, ok }),
       onStaged: (from, term, snapshot) =>

@@ -30,6 +30,8 @@ export interface ServerOptions {
   readonly heartbeatIntervalMs: number;
   /** How much of the log is kept for followers that were away for a short time. */
   readonly logRetainBytes: number;
+  /** How often the data directory is checked. Default: once a day. */
+  readonly diskCheckEveryMs?: number | undefined;
   /** This server's limit on the store's size. Default: none. */
   readonly storeBytesMax?: number | undefined;
   /** A principal's limits in the policy file. Its quotas are enforced until policies are applied. */
@@ -102,6 +104,8 @@ export interface ServerStatus extends PeerStatus {
   readonly clockAheadMs: number;
   /** By how much cluster time is ahead of the clocks of most servers; negative if it is behind. 0 except on the leader. */
   readonly clusterTimeAheadMs: number;
+  /** Whether this running server has found damage in its data directory. */
+  readonly isDataDamaged: boolean;
   readonly serversWithOtherPolicies: number;
   readonly unreachedFounders: number;
   /** How many members the cluster has. Until this server has joined it, those in its settings. */

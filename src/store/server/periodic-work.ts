@@ -27,6 +27,7 @@ export class PeriodicWork {
     this.#queuePeriodicWrites();
     this.#reportFirstData();
     parts.writer.tick();
+    parts.diskWatch.tick(nowMs);
     // Retry the reads and commands that Raft or a link did not accept.
     parts.reads.unpause();
     parts.commands.unpause();

@@ -15,6 +15,7 @@ import { WaitsRequests } from './requests/waits-requests.ts';
 import type { AppliedState } from './state/applied-state.ts';
 import type { ClockOffset } from './state/clock-offset.ts';
 import type { DiskWriter } from './state/disk-writer.ts';
+import type { SnapshotSource } from './state/snapshot-source.ts';
 import { SnapshotViews } from './state/snapshot-views.ts';
 
 /** For how many election timeouts a backup waits for a leader: enough for an election that needs two attempts. */
@@ -30,6 +31,7 @@ interface Wiring {
     readonly feed: Feed;
     readonly clockOffset: ClockOffset;
     readonly writer: DiskWriter;
+    readonly snapshotSource: SnapshotSource;
     readonly outgoing: Outgoing;
     readonly membership: Membership;
     readonly peerStatuses: PeerStatuses;
@@ -129,19 +131,16 @@ function tryPoliciesHere(
   );
 }
 
-function createSnapshotViews({ options, parts, loop, components }: Wiring): SnapshotViews {
+function createSnapshotViews({ options, loop, components }: Wiring): SnapshotViews {
   const { environment, logger, clusterId, electionTimeoutMs } = options;
-  const { storage, raft } = parts;
   return new SnapshotViews({
-    storage,
+    source: components.snapshotSource,
     environment,
     logger,
     clusterId,
     epoch: () => components.state.store.epoch,
     timeAheadMs: () => components.clockOffset.errorMs,
-    configurationAt: raft.configurationAt,
     whenOnDisk: () => components.writer.whenOnDisk(),
-    revisionAt: (index) => components.writer.revisionAt(index),
     leaderlessMsMax: leaderlessTimeouts * electionTimeoutMs,
     answer: (inFlight, body) => loop.guard(() => components.gateways.answerLater(inFlight, body)),
   });

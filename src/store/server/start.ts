@@ -3,6 +3,7 @@
  *
  * Each start is a new incarnation of the server. Its lineage lists the earlier ones on this disk, so that peers can detect an old copy.
  */
+import { FuturestoreError, hasErrorCode, lostDataAdvice } from '../../protocol/index.ts';
 import {
   asLogIndex,
   asMemberId,
@@ -14,7 +15,7 @@ import {
   type SnapshotPoint,
 } from '../raft/index.ts';
 import type { AcceptPeer, PeerLogStatus, PeerTransport } from '../peers/index.ts';
-import type { Storage } from '../disk/index.ts';
+import { DamagedDirectoryError, type Storage } from '../disk/index.ts';
 import { Store, type StoreOptions } from '../state/index.ts';
 import { lineageOf, makeIncarnation } from './members/incarnations.ts';
 import type { ServerOptions } from './options.ts';
@@ -53,15 +54,7 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
   const { storage, environment } = options;
   const { recovered } = storage;
   const storeOptions: StoreOptions = { ...options.store, clusterId: options.clusterId };
-  const store = new Store(storeOptions);
-  const loading = new ProgressLog(options, 'loading the data');
-  let loaded = 0;
-  for await (const records of storage.readState()) {
-    store.load(records);
-    loaded += records.length;
-    loading.report(() => ({ records: loaded }));
-  }
-  store.finishLoad();
+  const store = await loadStore(options, storeOptions);
   const stored = recovered.snapshot ?? (await initialize(options));
   // A server without a log has no voters until it has asked its peers (members/founding.ts).
   const hasLog = stored.index > 0 || recovered.entries.length > 0;
@@ -74,7 +67,14 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
   const incarnationKnownToCluster = store.announcedIncarnationOf(options.self.id)?.incarnation;
   const lineage = lineageOf(recovered.lineage, incarnationKnownToCluster);
   // Write this incarnation before any peer hears of it: after a crash, the peer would take a disk without it for an old copy.
-  await storage.write({ entries: [], stateWrites: [], lineage: [...lineage, incarnation], sync: true });
+  await storage.write({
+    entries: [],
+    stateWrites: [],
+    // The state gets its total here if it was restored, or an earlier release has used it last.
+    stateTotal: store.writtenTotal,
+    lineage: [...lineage, incarnation],
+    sync: true,
+  });
 
   // Transport and server need each other. The transport is made first, and reaches the server through this holder.
   const started: { server?: Server } = {};
@@ -94,6 +94,26 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
   storage.forgetEntries();
   await server.start();
   return server;
+};
+
+const loadStore = async (options: StartServerOptions, storeOptions: StoreOptions): Promise<Store> => {
+  const store = new Store(storeOptions);
+  const loading = new ProgressLog(options, 'loading the data');
+  let loaded = 0;
+  try {
+    for await (const records of options.storage.readState()) {
+      store.load(records);
+      loaded += records.length;
+      loading.report(() => ({ records: loaded }));
+    }
+    store.finishLoad();
+  } catch (error) {
+    // The store gives no advice, because it does not know where its records come from.
+    if (!hasErrorCode(error, 'DATA_DAMAGED') || error instanceof DamagedDirectoryError) throw error;
+    const message = `The data directory is damaged. ${error.message}. ${lostDataAdvice}`;
+    throw new FuturestoreError('DATA_DAMAGED', message, { cause: error });
+  }
+  return store;
 };
 
 const createRaft = (options: StartServerOptions, snapshot: SnapshotPoint): Raft => {

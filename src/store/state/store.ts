@@ -4,6 +4,7 @@
  * The state has the futures, the clients' sessions, the members, and "access" (policies and revocations). A session is attached while it
  * has a connection to a server. Otherwise it is detached, and expires after a grace period.
  */
+import type { Total } from '../../lib/checksums/index.ts';
 import type { Change, Failure, Future, Operation } from '../../protocol/index.ts';
 import type { Pattern } from '../../protocol/scopes/index.ts';
 import { assert } from './assert.ts';
@@ -42,6 +43,7 @@ import type {
   LogEntry,
   MemberRecord,
   Pin,
+  StateRecord,
   StateRecords,
   StateWrite,
   StoreOptions,
@@ -306,6 +308,16 @@ export class Store {
   /** The current version of each record that has changed since the last call, and up to `deferredMax` deferred records. */
   takeStateWrites(deferredMax: number = deferredMaxDefault): readonly StateWrite[] {
     return this.#tables.takeStateWrites(deferredMax);
+  }
+
+  /** What the records on disk must add up to, once all writes that were taken are there. Ask right after `finishLoad` or `takeStateWrites`. */
+  get writtenTotal(): Total {
+    return this.#tables.written.total;
+  }
+
+  /** The whole state as records, in the order of their keys. Later entries do not change them, so they can be iterated slowly, but only once. */
+  freeze(): Iterable<StateRecord> {
+    return this.#tables.freeze();
   }
 
   /**

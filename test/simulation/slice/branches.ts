@@ -39,6 +39,7 @@ export const rareBranches: readonly Branch[] = [
   branch('link refused', 'default', 'old-disk-copies'),
   branch('link refused: removed', 'default', 'member-changes'),
   branch('damage found at the start', 'default', 'flip_bit'),
+  branch('damage found while running', 'default', 'wrong_record'),
   branch('outdated disk refused at the start', 'default', 'old-disk-copies'),
   branch('server ended as outdated', 'default', 'old-disk-copies'),
   branch('server ended for its disk', 'default', 'full_disk'),

@@ -248,7 +248,7 @@ describe('faults', () => {
           await readAll(storage);
         });
         await expect(opening, key).rejects.toMatchObject({ code: 'DATA_DAMAGED' });
-        await expect(opening).rejects.toThrow(/damaged disk.*Stop this server, move the directory aside/);
+        await expect(opening).rejects.toThrow(/damaged disk.*Move the directory aside/);
         if (prefix === 'log/') await expect(opening).rejects.toThrow(`log entry ${Number(key?.slice(4))} `);
       }
     },

@@ -14,6 +14,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { openStorage } from '../../../src/store/disk/index.ts';
 import { SyncedMark } from '../../../src/store/disk/synced-mark.ts';
+import { crash } from './crash.ts';
 import { temporaryDirectory } from './directories.ts';
 import type { Dump } from './support.ts';
 import { batch, dump, entries, hardState, identity, point, position, put } from './support.ts';
@@ -58,7 +59,7 @@ const makeSample = async (root: string): Promise<Sample> => {
         }),
       );
     }
-    await storage.close();
+    await crash(storage);
   }
   const copy = join(root, 'copy');
   cpSync(directory, copy, { recursive: true });

@@ -7,12 +7,17 @@ import { KeyValueStorage } from '../../../src/store/disk/key-value-storage.ts';
 import { LevelEngine } from '../../../src/store/disk/level-engine.ts';
 import type { NativeDatabase } from '../../../src/store/disk/level-flush.ts';
 import { asLogIndex, asTerm } from '../../../src/store/raft/index.ts';
+import { crash } from './crash.ts';
 import { temporaryDirectory } from './directories.ts';
 import { batch as changes, hardState, identity, point, snapshotParts } from './support.ts';
 
 const everything = { from: '', below: '\x7f' };
-const keysOf = async (engine: LevelEngine): Promise<string[]> =>
-  (await allRows(engine, everything)).map(([key]) => key);
+const keysOf = async (engine: LevelEngine): Promise<string[]> => {
+  const view = await engine.view();
+  const rows = await allRows(view, '');
+  await view.close();
+  return rows.map(([key]) => key);
+};
 
 test('writes each batch once, although LevelDB gets its operations in the same memory', async () => {
   const engine = await LevelEngine.open(temporaryDirectory());
@@ -152,7 +157,7 @@ test('closing waits for one slice of a compaction, however much there is to free
   onTestFinished(() => requests.mockRestore());
   const closed = new Promise<void>((resolve) =>
     requests.mockImplementationOnce(function (this: NativeDatabase, from, below) {
-      resolve(storage.close());
+      resolve(crash(storage));
       return this.compactRange(from, below);
     }),
   );
@@ -178,7 +183,7 @@ test('a compaction finishes although writes keep filling new tables', async () =
   for (let at = 30; at < 500 && !compaction.isDone; at += 1) await write(at);
   const log = readFileSync(join(engine.where, 'LOG'), 'utf8');
   await done;
-  expect(await allRows(engine, { from: 'z0', below: '\x7f' })).toEqual([]);
+  expect(await engine.lastKey({ from: 'z0', below: '\x7f' })).toBeUndefined();
   await engine.close();
   expect(log.match(/Manual compaction at level-0/g)?.length).toBeLessThanOrEqual(3);
 });

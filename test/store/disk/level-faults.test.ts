@@ -95,7 +95,7 @@ test('a snapshot is refused if its view lacks a completed write', async () => {
   for (const part of await snapshotParts(20, 3, new Map([['a', 'x']]))) await staging.add(part);
   await storage.write(changes({ activate: point(20, 3), hardState: hardState(3, 20) }));
   vi.spyOn(engine, 'view').mockResolvedValue(outdated);
-  await expect(storage.openSnapshot(point(20, 3).configuration)).rejects.toThrow('entry 20 was written');
+  await expect(storage.openSnapshot(point(20, 3).configuration)).rejects.toThrow('is number 1 of 2');
   await storage.close();
 });
 

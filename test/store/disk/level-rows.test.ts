@@ -2,7 +2,6 @@ import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { expect, test } from 'vitest';
-import { allRows } from '../../../src/store/disk/engine.ts';
 import { LevelEngine } from '../../../src/store/disk/level-engine.ts';
 import { LevelFlusher } from '../../../src/store/disk/level-flush.ts';
 import { tablesIn } from '../../../src/store/disk/level-format.ts';
@@ -42,12 +41,14 @@ test('the rows that are read from the tables are those of LevelDB, with later ve
   const levels = new Set<number>();
   for (let run = 0; run < 14; run += 1) {
     // Each start of LevelDB makes a table of its log, and it merges them when there are four.
+    const level = new Level<string, Buffer>(directory, { valueEncoding: 'buffer', compression: false });
+    const expected = await level.iterator({ gte: range.from, lt: range.below }).all();
+    await level.close();
     const engine = await LevelEngine.open(directory);
     const rows = await LevelRows.open(directory);
     expect(rows).toBeDefined();
     if (rows === undefined) return;
     for (const level of levelsIn(directory)) levels.add(level);
-    const expected = await allRows(engine, range);
     expect(await rowsOf(rows)).toEqual(
       expected.map(([key, value]) => [key.slice(range.from.length), value.toString('hex')]),
     );

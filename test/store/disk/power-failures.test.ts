@@ -112,7 +112,7 @@ class Machine {
       usedBytes: () => Promise.resolve(0),
       compact: () => Promise.resolve(),
       clear: (range) => this.#inTurn(() => engine.clear(range)),
-      cursor: (range) => engine.cursor(range),
+      checkFiles: () => engine.checkFiles(),
       lastKey: (range) => engine.lastKey(range),
       view: () => engine.view(),
       markSynced: (number) => engine.markSynced(number),

@@ -1,3 +1,4 @@
+import { NamedRecords, RunningTotal } from '../../../src/lib/checksums/index.ts';
 import { asLogIndex, asMemberId, asTerm } from '../../../src/store/raft/index.ts';
 import type { Configuration, Entry, EntryKind, SnapshotPoint } from '../../../src/store/raft/index.ts';
 import { MemoryDisk, openMemoryStorage } from '../../../src/store/disk/index.ts';
@@ -62,6 +63,22 @@ export const put = (key: string, text: string): WriteBatch['stateWrites'][number
   key,
   value: bytes(text),
 });
+
+/** Supplies the total with each change of the state, as the store does. */
+export class StateModel {
+  readonly #total = new RunningTotal();
+  readonly #records = new NamedRecords(this.#total);
+
+  change(stateWrites: WriteBatch['stateWrites']): Pick<WriteBatch, 'stateWrites' | 'stateTotal'> {
+    for (const { key, value } of stateWrites) this.#records.set(key, value);
+    return { stateWrites, stateTotal: this.#total.total };
+  }
+}
+
+/** The check that a running server makes once a day, without its pauses. */
+export const check = async (storage: Storage): Promise<void> => {
+  for await (const _ of storage.check());
+};
 
 /** The state's records as text, in the storage's order. */
 export const readAll = async (storage: Storage): Promise<Map<string, string>> => {

@@ -5,6 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { openStorage, type Storage } from '../../../src/store/disk/index.ts';
 import { SyncedMark } from '../../../src/store/disk/synced-mark.ts';
+import { crash } from './crash.ts';
 import { temporaryDirectory } from './directories.ts';
 import { batch, dump, entries, hardState, identity, position, put, seeded, type Dump } from './support.ts';
 
@@ -64,7 +65,7 @@ const makeSample = async (root: string, valueBytes: number): Promise<Sample> => 
     after.push(await dumpOf(copy));
     rmSync(copy, { recursive: true });
   }
-  await storage.close();
+  await crash(storage);
   return { directory, content: readFileSync(logIn(directory)), ends, after };
 };
 

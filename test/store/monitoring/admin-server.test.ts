@@ -170,6 +170,7 @@ describe('metrics', () => {
     connections: 40,
     sessions: 50,
     draining: true,
+    isDataDamaged: true,
     clockAheadSeconds: -61.5,
     clusterTimeAheadSeconds: 3600,
   };
@@ -206,6 +207,7 @@ describe('metrics', () => {
       streamed_bytes_total: 4096,
       connections: 40,
       sessions: 50,
+      data_damaged: 1,
       draining: 1,
       clock_ahead_seconds: -61.5,
       cluster_time_ahead_seconds: 3600,

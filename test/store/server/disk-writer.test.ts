@@ -36,7 +36,7 @@ const setup = async (
     takeState: () => {
       state.taken += 1;
       const applied = { index: asLogIndex(state.index), term: asTerm(1) };
-      return { writes: [], applied, revision: state.index };
+      return { writes: [], total: { count: 0, sum: 0 }, applied, revision: state.index };
     },
     storage: watched,
     environment: new VirtualTime(1).environment({ wallOffsetMs: 0, stoppedUntilMs: 0 }),

@@ -2,6 +2,8 @@ import { expect, test } from 'vitest';
 import { asLogIndex, asTerm, initialConfiguration } from '../../../src/store/raft/index.ts';
 import { noMetrics, silentLogger } from '../../../src/store/server/index.ts';
 import { DiskWriter } from '../../../src/store/server/state/disk-writer.ts';
+import { SnapshotSource } from '../../../src/store/server/state/snapshot-source.ts';
+import { Store } from '../../../src/store/state/index.ts';
 import { SnapshotViews } from '../../../src/store/server/state/snapshot-views.ts';
 import type { InFlight } from '../../../src/store/server/requests/in-flight.ts';
 import type { Storage } from '../../../src/store/disk/index.ts';
@@ -32,6 +34,7 @@ test('a snapshot has the revision of its own state, even if other writes finish 
     metrics: noMetrics,
     takeState: () => ({
       writes: [],
+      total: { count: 0, sum: 0 },
       applied: { index: asLogIndex(applied), term: asTerm(1) },
       revision: applied * 10,
     }),
@@ -49,15 +52,19 @@ test('a snapshot has the revision of its own state, even if other writes finish 
   };
   const answers: unknown[] = [];
   const views = new SnapshotViews({
-    storage: whole,
+    source: new SnapshotSource({
+      storage,
+      watch: { isTrusted: true, readFailed: ignore },
+      state: { applied: reader.point, store: new Store({ clusterId: 'c' }) },
+      configurationAt: () => initialConfiguration([1]),
+      revisionAt: (index) => writer.revisionAt(index),
+    }),
     environment,
     logger: silentLogger,
     clusterId: 'c',
     epoch: () => 1,
-    configurationAt: () => initialConfiguration([1]),
     whenOnDisk: () => Promise.resolve(),
     leaderlessMsMax: 1000,
-    revisionAt: (index) => writer.revisionAt(index),
     answer: (_inFlight, body) => answers.push(body),
   });
   begin(1);

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { RunningTotal } from '../../../src/lib/checksums/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
 import type { KeyOrder } from '../../../src/store/state/indexes/key-order.ts';
 import { ExpiryGroups } from '../../../src/store/state/records/expiry-groups.ts';
@@ -33,7 +34,7 @@ test('both orders of keys have exactly their keys, although forgotten deletions 
   fc.assert(
     fc.property(fc.integer(), fc.integer({ min: 1, max: 3000 }), (seed, space) => {
       const random = randomFrom(seed);
-      const table = new FutureTable(new ExpiryGroups());
+      const table = new FutureTable(new ExpiryGroups(), new RunningTotal());
       const futures = new Set<string>();
       /** In the order of their revisions. */
       const deleted = new Set<string>();

@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Change } from '../../../src/protocol/index.ts';
@@ -231,6 +232,67 @@ test('a snapshot from any point of the log, followed by the rest of the log, lea
         return [...futures.map(({ key }) => key), ...sessions.map(({ session }) => session)].sort();
       };
       expect(due(loaded)).toEqual(due(whole));
+    }),
+    runs,
+  );
+});
+
+/** Adds up records as someone would who has only the disk. */
+const totalOf = (disk: ReadonlyMap<string, Uint8Array>): Store['writtenTotal'] => {
+  const checksums = [...disk].map(([key, value]) => crc32(Buffer.concat([Buffer.from(key), value])));
+  return { count: disk.size, sum: checksums.reduce((sum, checksum) => (sum + checksum) % 2 ** 32, 0) };
+};
+
+// Promise: damaged-data-refused
+test('a store knows what the records on its disk add up to, after each write and after loading them', () => {
+  fc.assert(
+    fc.property(history, fc.integer({ min: 1, max: 9 }), fc.nat({ max: 2 }), (turns, every, deferredMax) => {
+      const disk = new Map<string, Uint8Array>();
+      let store = new Store(smallWorld);
+      for (const [at, item] of play(new Store(smallWorld), turns).entries()) {
+        applyItem(store, item, at + 1);
+        if (at % every !== 0) continue;
+        for (const { key, value } of store.takeStateWrites(deferredMax)) {
+          if (value === undefined) disk.delete(key);
+          else disk.set(key, value);
+        }
+        expect(store.writtenTotal).toEqual(totalOf(disk));
+        if (at % (4 * every) !== 0) continue;
+        store = new Store(smallWorld);
+        store.load([...disk].map(([key, value]) => ({ key, value })));
+        store.finishLoad();
+        expect(store.writtenTotal).toEqual(totalOf(disk));
+      }
+    }),
+    runs,
+  );
+});
+
+// Promise: consistent-snapshots
+test('a snapshot from memory has the state of its moment, in the order of the keys, however late it is read', () => {
+  fc.assert(
+    fc.property(history, fc.nat(), (turns, cut) => {
+      const whole = new Store(smallWorld);
+      const at = 1 + (cut % turns.length);
+      let entries = 0;
+      let frozen: ReturnType<Store['freeze']> = [];
+      let then: unknown;
+      const log = play(whole, turns, () => {
+        entries += 1;
+        if (entries % 3 === 0) whole.takeStateWrites(1);
+        if (entries !== at) return;
+        frozen = whole.freeze();
+        then = [futuresOf(whole), whole.tombstones, whole.sessions];
+      });
+      const records = [...frozen];
+      const keys = records.map(({ key }) => key);
+      expect(keys).toEqual([...new Set(keys)].sort());
+      const loaded = new Store(smallWorld);
+      loaded.load(records);
+      loaded.finishLoad();
+      expect([futuresOf(loaded), loaded.tombstones, loaded.sessions]).toEqual(then);
+      for (const [number, item] of log.entries()) if (number >= at) applyItem(loaded, item, number + 1);
+      expect(loaded.digest()).toBe(whole.digest());
     }),
     runs,
   );

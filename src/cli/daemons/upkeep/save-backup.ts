@@ -1,6 +1,7 @@
 /** Writes one encrypted snapshot of the local server, and verifies it. */
 import { rm, stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { hasErrorCode } from '../../../protocol/index.ts';
 import { SnapshotFileWriter, verifySnapshotFile } from '../../../store/index.ts';
 import { amountOfBytes } from '../../command/output.ts';
 import { publicKeysProblem } from '../../cluster/snapshot-keys.ts';
@@ -27,8 +28,9 @@ const requireFreeSpace = async (directory: string, savedBytes: number): Promise<
     );
 };
 
-/** If it rejects, it leaves no file. */
-export const saveBackup = async (client: Pick<InProcessClient, 'ask'>, job: BackupJob): Promise<void> => {
+type Client = Pick<InProcessClient, 'ask'>;
+
+const trySaving = async (client: Client, job: BackupJob): Promise<void> => {
   const { file, savedAtMs, publicKeys, dataDirectory } = job;
   const problem = await publicKeysProblem(publicKeys, 'backup.to_keys');
   if (problem !== undefined) throw new Error(problem);
@@ -61,5 +63,16 @@ export const saveBackup = async (client: Pick<InProcessClient, 'ask'>, job: Back
     await writer.discard();
     await rm(file, { force: true });
     throw error;
+  }
+};
+
+/** If it rejects, it leaves no file. */
+export const saveBackup = async (client: Client, job: BackupJob): Promise<void> => {
+  try {
+    await trySaving(client, job);
+  } catch (error) {
+    if (!hasErrorCode(error, 'UNAVAILABLE')) throw error;
+    // If the server has met damage on its disk, it makes the next snapshot from memory.
+    await trySaving(client, job);
   }
 };

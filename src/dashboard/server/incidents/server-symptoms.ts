@@ -1,5 +1,5 @@
 /** Symptoms (observed problems) for servers that are down or lagging, and for a cluster without a leader. */
-import { notReadyPrefix } from '../../../protocol/index.ts';
+import { damagedPrefix, notReadyPrefix } from '../../../protocol/index.ts';
 import type { Facts } from '../facts/facts.ts';
 import type { Symptom } from './symptom.ts';
 import { nameRangesText, pluralize } from './texts.ts';
@@ -88,6 +88,7 @@ const warningSymptom = (
     severity: 'bad',
     advice: 'Run futurestore doctor there.',
   }),
+  ...(warning.startsWith(damagedPrefix) && { severity: 'bad', advice: 'It may not be able to start again.' }),
 });
 
 /** How near the cluster is to losing its majority. Empty if the majority is already lost. */

@@ -7,7 +7,7 @@
  * An incarnation is one life of a server's process, and a lineage is the list of the earlier incarnations on its disk.
  */
 import * as v from 'valibot';
-import { FuturestoreError } from '../../../protocol/index.ts';
+import { FuturestoreError, lostDataAdvice } from '../../../protocol/index.ts';
 import type { PeerWrite } from '../../disk/index.ts';
 
 /** What a server has acknowledged, and what its disk must therefore still have. */
@@ -92,11 +92,9 @@ const decodeRecord = <Value>(
   try {
     return v.parse(schema, JSON.parse(Buffer.from(bytes).toString()));
   } catch (cause) {
-    throw new FuturestoreError(
-      'DATA_DAMAGED',
-      `The peer record "${key}" is not valid: replace this member; the other servers have the data`,
-      { cause },
-    );
+    throw new FuturestoreError('DATA_DAMAGED', `The peer record "${key}" is not valid. ${lostDataAdvice}`, {
+      cause,
+    });
   }
 };
 

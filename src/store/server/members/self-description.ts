@@ -15,6 +15,7 @@ import type { Membership } from './membership.ts';
 import type { PolicyAgreement } from './policy-agreement.ts';
 import type { ServerOptions, ServerStatus } from '../options.ts';
 import type { ServerIdentity } from '../port.ts';
+import type { DiskWatch } from '../state/disk-watch.ts';
 import type { SizeLimit } from '../state/size-limit.ts';
 import type { StreamRouter } from '../stream-router.ts';
 import { ownStatus, type PeerStatuses } from './peer-statuses.ts';
@@ -28,6 +29,7 @@ export interface SelfDescriptionParts {
   readonly growth: Growth;
   readonly policyAgreement: PolicyAgreement;
   readonly health: Health;
+  readonly diskWatch: DiskWatch;
   readonly sizeLimit: SizeLimit;
   readonly statuses: PeerStatuses;
   readonly gateways: () => Gateways;
@@ -84,6 +86,7 @@ export class SelfDescription {
       wallTimeMs: options.environment.wallMs(),
       warnings: [
         ...stallWarnings,
+        ...this.#parts.diskWatch.warnings,
         ...founding.warnings,
         ...growthWarnings,
         ...this.#parts.sizeLimit.warnings,
@@ -130,6 +133,7 @@ export class SelfDescription {
       streamedBytes: streams.passedBytes,
       clockAheadMs,
       clusterTimeAheadMs: isLeader ? clusterMs() - majorityWallMs() : 0,
+      isDataDamaged: this.#parts.diskWatch.isDamaged,
       serversWithOtherPolicies: this.#parts.policyAgreement.differing.length,
       unreachedFounders: this.#parts.founding.unreached.length,
       memberCount: this.#parts.membership.directory.current.length,

@@ -158,7 +158,8 @@ export class AppliedState {
   /** What has to be written to disk since the last call. */
   takeChanges(): StateChanges {
     const { revision } = this.#store;
-    return { writes: this.#store.takeStateWrites(), applied: { ...this.#applied }, revision };
+    const writes = this.#store.takeStateWrites();
+    return { writes, total: this.#store.writtenTotal, applied: { ...this.#applied }, revision };
   }
 
   #applyEntry(entry: Entry, clusterMs: number): void {

@@ -12,6 +12,7 @@
  *   applies a little more of the log again: at most 8 MiB, or what was applied within a second.
  */
 import assert from 'node:assert/strict';
+import type { Total } from '../../../lib/checksums/index.ts';
 import type { Entry, HardState, LogIndex, Message, Persist, SnapshotPoint } from '../../raft/index.ts';
 import type { PeerWrite, StateWrite, Storage, WriteBatch } from '../../disk/index.ts';
 import type { Environment, ServerMetrics } from '../environment.ts';
@@ -26,6 +27,8 @@ const appliedBytesMax = 8 * 1024 * 1024;
 /** What has changed in the state since the last call. */
 export interface StateChanges {
   readonly writes: readonly StateWrite[];
+  /** Of all records, after these writes. */
+  readonly total: Total;
   readonly applied: NonNullable<WriteBatch['applied']>;
   readonly revision: number;
 }
@@ -68,6 +71,7 @@ class NextBatch implements WriteBatch {
   /** A received snapshot that this write installs, in place of the state and the log. */
   activate: SnapshotPoint | undefined;
   stateWrites: readonly StateWrite[] = [];
+  stateTotal: Total | undefined;
   applied: WriteBatch['applied'];
   revision = 0;
   compactTo: SnapshotPoint | undefined;
@@ -310,8 +314,9 @@ export class DiskWriter {
   }
 
   #takeState(next: NextBatch): void {
-    const { writes, applied, revision } = this.#options.takeState();
+    const { writes, total, applied, revision } = this.#options.takeState();
     next.stateWrites = writes;
+    next.stateTotal = total;
     next.applied = applied;
     next.revision = revision;
     this.#stateStatus = 'written';

@@ -1,5 +1,5 @@
 /**
- * Serves snapshots to clients, part by part. A snapshot is a view of the state on disk at one moment. The disk keeps the old data
+ * Serves snapshots to clients, part by part. A snapshot is a view of the state at one moment. The old data is kept
  * for as long as a view is open, so the number of views is limited, and a view is closed when its client is gone.
  *
  * 1. A request for a new snapshot is queued until this server has caught up with the leader. If there is no leader for long, the snapshot
@@ -8,11 +8,11 @@
  * 3. After the final part, the view is finished: its reader is closed, and that part is kept for a while, in case the answer was lost.
  */
 import type { AnswerBody, SnapshotReadPart } from '../../../protocol/index.ts';
-import type { Configuration, LogIndex } from '../../raft/index.ts';
-import type { SnapshotReader, Storage } from '../../disk/index.ts';
+import type { SnapshotReader } from '../../disk/index.ts';
 import type { Environment, Logger } from '../environment.ts';
 import type { GatewayRequest } from '../port.ts';
 import type { InFlight } from '../requests/in-flight.ts';
+import type { SnapshotSource } from './snapshot-source.ts';
 
 /** Counts the views that are queued, opening or being read. */
 const viewsMax = 2;
@@ -48,16 +48,13 @@ interface View {
 }
 
 export interface SnapshotViewsOptions {
-  readonly storage: Storage;
+  readonly source: SnapshotSource;
   readonly environment: Environment;
   readonly logger: Logger;
   readonly clusterId: string;
   readonly epoch: () => number;
-  readonly configurationAt: (index: LogIndex) => Configuration;
   /** Resolves when everything that is applied now is on disk. */
   readonly whenOnDisk: () => Promise<void>;
-  /** The revision of a recently written state, by its last applied index. */
-  readonly revisionAt: (index: LogIndex) => number | undefined;
   /** See `SnapshotReadPart.timeAheadMs`. */
   readonly timeAheadMs?: () => number | undefined;
   /** Without a leader, a new snapshot begins after at most this time. */
@@ -163,15 +160,14 @@ export class SnapshotViews {
   }
 
   async #openAndSendFirstPart(inFlight: InFlight): Promise<void> {
-    const { storage, environment, configurationAt, whenOnDisk, revisionAt } = this.#options;
+    const { source, environment, whenOnDisk } = this.#options;
     const isAbandoned = (): boolean => this.#isStopped || inFlight.isFinished;
     this.#openingCount += 1;
     let view: View;
     try {
       await whenOnDisk();
       if (isAbandoned()) return;
-      const reader = await storage.openSnapshot(configurationAt);
-      const revision = revisionAt(reader.point.index);
+      const { reader, revision } = await source.open();
       if (revision === undefined) {
         await reader.close();
         throw new Error(`the revision of the state at index ${reader.point.index} is not known`);

@@ -4,13 +4,14 @@
  * A received snapshot is first staged: written to disk beside the current state. If raft accepts it, it is activated, and replaces that
  * state.
  */
-import type { Configuration, LogIndex, MemberId, SnapshotPoint, Term } from '../../raft/index.ts';
+import type { MemberId, SnapshotPoint, Term } from '../../raft/index.ts';
 import type { PeerTransport, SnapshotStreamPart } from '../../peers/index.ts';
 import type { SnapshotStaging, Storage } from '../../disk/index.ts';
 import { Store, type StoreOptions } from '../../state/index.ts';
 import type { Environment, Logger, ServerMetrics } from '../environment.ts';
 import { ProgressLog } from '../progress-log.ts';
 import type { CompactionPolicy } from './compaction.ts';
+import type { SnapshotSource } from './snapshot-source.ts';
 
 export interface SnapshotsOptions {
   readonly environment: Environment;
@@ -19,7 +20,7 @@ export interface SnapshotsOptions {
   readonly storeOptions: StoreOptions;
   readonly logger: Logger;
   readonly metrics: ServerMetrics;
-  readonly configurationAt: (index: LogIndex) => Configuration;
+  readonly source: SnapshotSource;
   readonly compaction: CompactionPolicy;
   readonly onSent: (peer: MemberId, ok: boolean) => void;
   /** The whole snapshot is staged. Raft decides whether it is used. */
@@ -61,7 +62,7 @@ export class Snapshots {
     let sentBytes = 0;
     // The snapshot's index is not known yet.
     compaction.hold(to, 0, sentBytes);
-    const reader = await this.#options.storage.openSnapshot(this.#options.configurationAt);
+    const { reader } = await this.#options.source.open();
     try {
       this.#options.logger.info({ peer: to, index: reader.point.index }, 'sending a snapshot');
       const progressLog = new ProgressLog(this.#options, 'still sending a snapshot');

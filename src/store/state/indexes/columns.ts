@@ -27,6 +27,12 @@ export class NumberColumn {
     return new NumberColumn((length) => new Uint32Array(length));
   }
 
+  copy(): NumberColumn {
+    const copy = new NumberColumn(this.#make);
+    for (const chunk of this.#chunks) copy.#chunks.push(chunk?.slice());
+    return copy;
+  }
+
   get(row: number): number {
     return this.#chunks[row >>> chunkBits]?.[row & offsetMask] ?? 0;
   }

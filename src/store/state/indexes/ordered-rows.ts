@@ -67,6 +67,15 @@ export class OrderedRows {
     return chunk === undefined ? undefined : rowAt(chunk, 0);
   }
 
+  /** All rows in the order of their keys. It reads no key. */
+  toArray(): Uint32Array {
+    const rows = new Uint32Array(this.#size);
+    let end = 0;
+    for (const chunk of this.#chunks)
+      for (let at = 0; at < chunk.length; at += 1) rows[end++] = rowAt(chunk, at);
+    return rows;
+  }
+
   /** The key must be new. */
   add(key: string, row: number): void {
     this.#add(key, row, 0);

@@ -75,12 +75,12 @@ const writeHeader = ({ words }: Slab, at: number, row: number, length: number): 
 const sizeWithHeader = (length: number): number => Math.ceil((headerBytes + length) / unitBytes) * unitBytes;
 
 export class RecordMemory {
-  readonly #slabs: (Slab | undefined)[] = [];
+  #slabs: (Slab | undefined)[] = [];
   readonly #freeSlabNumbers: number[] = [];
   /** The slab that new records are appended to. */
   #fillingSlabNumber = noSlab;
   /** The address of each row's record. */
-  readonly #addresses = NumberColumn.wide();
+  #addresses = NumberColumn.wide();
   #allocatedBytes = 0;
   #liveBytes = 0;
   /** How many bytes `tidy` may copy. Removing a record raises it. */
@@ -109,6 +109,14 @@ export class RecordMemory {
     const at = byteOffsetOf(address);
     const from = at + headerBytes;
     return { bytes: slab.bytes, from, to: from + lengthInHeader(slab, at) };
+  }
+
+  /** A read-only copy, which shares the slabs. */
+  freeze(): Pick<RecordMemory, 'find'> {
+    const copy = new RecordMemory();
+    copy.#slabs = [...this.#slabs];
+    copy.#addresses = this.#addresses.copy();
+    return copy;
   }
 
   /** Keeps a copy of the record. */

@@ -9,9 +9,11 @@
  *
  * A deleted key keeps its row, with a tombstone for subscribers that catch up later. `forgetOldest` finally removes the key altogether.
  */
+import { absent, recordChecksum, summandOf, type RunningTotal } from '../../../lib/checksums/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { assert } from '../assert.ts';
 import { expired } from '../commands/transitions.ts';
+import { NumberColumn } from '../indexes/columns.ts';
 import { KeyOrder } from '../indexes/key-order.ts';
 import type { RecordByteRange } from '../indexes/record-memory.ts';
 import { RevisionIndex } from '../indexes/revision-index.ts';
@@ -19,6 +21,7 @@ import { inRevisionOrder } from '../indexes/revision-order.ts';
 import { RowTimers } from '../indexes/row-timers.ts';
 import { revisionTooHighError, type Counters } from './counters.ts';
 import type { ExpiryGroups } from './expiry-groups.ts';
+import type { FrozenFutures } from './frozen-records.ts';
 import {
   checkLoadedDeletions,
   isTimeToYield,
@@ -89,11 +92,16 @@ export class FutureTable implements StateTable {
   #lastRevision = 0;
   /** The value of `#lastRevision` at the last `writeChanged`. */
   #writtenRevision = 0;
+  /** The total of the records on disk. */
+  readonly #written: RunningTotal;
+  /** Each row's part of that total. It cannot be computed from memory, which may be newer, or encoded differently. */
+  readonly #writtenSummands = NumberColumn.narrow();
   /** A new table is filled from disk by `load` and `loadPlain`. Undefined after `finishLoad`. */
   #loading: Loading | undefined = startLoading();
 
-  constructor(expiries: ExpiryGroups) {
+  constructor(expiries: ExpiryGroups, written: RunningTotal) {
     this.#expiries = expiries;
+    this.#written = written;
   }
 
   /** How many deletions are remembered. */
@@ -177,6 +185,8 @@ export class FutureTable implements StateTable {
       generation = Math.max(generation, record.lastGeneration);
       this.#removeTombstone(record);
       this.revisions.remove(record.row);
+      // The next write removes or replaces the key's record, but the row may be reused before that.
+      this.#setWritten(record.row, absent);
       this.#rows.forget(record);
       this.#markDirty(record);
     }
@@ -310,9 +320,17 @@ export class FutureTable implements StateTable {
       if (!this.#isCurrentRow(key, row)) continue;
       if (writtenKeys?.has(key) === true) continue;
       writtenKeys?.add(key);
-      write(`${this.prefix}${key}`, row === noRow ? undefined : this.#encodeAndRelease(row));
+      const recordKey = `${this.prefix}${key}`;
+      const value = row === noRow ? undefined : this.#encodeAndRelease(row);
+      if (value !== undefined) this.#setWritten(row, summandOf(recordChecksum(recordKey, value)));
+      write(recordKey, value);
     }
     this.#rows.tidy();
+  }
+
+  #setWritten(row: number, summand: number): void {
+    this.#written.replace(this.#writtenSummands.get(row), summand);
+    this.#writtenSummands.set(row, summand);
   }
 
   /** False for an outdated entry of `#dirtyKeys`, whose key has since been forgotten or created again. A later entry covers that change. */
@@ -333,12 +351,14 @@ export class FutureTable implements StateTable {
     return bytes;
   }
 
-  #encodedAt(row: number): Uint8Array {
-    return this.#rows.encodedBytesAt(row) ?? encodeKeyRecord(this.#rows.at(row));
+  /** Writes only the decoded keys. `freezeEncoded` has the others. */
+  writeAll(write: WriteRecord): void {
+    for (const record of this.#rows.decoded()) write(`${this.prefix}${record.key}`, encodeKeyRecord(record));
   }
 
-  writeAll(write: WriteRecord): void {
-    for (const row of this.#rows.all()) write(`${this.prefix}${this.#rows.keyOf(row)}`, this.#encodedAt(row));
+  freezeEncoded(): FrozenFutures {
+    // Deleted keys are always decoded.
+    return { rows: this.liveKeys.all.toArray(), encoded: this.#rows.freezeEncoded() };
   }
 
   // ---- loading from disk ----
@@ -351,6 +371,7 @@ export class FutureTable implements StateTable {
     checkRecord(recordKey, this.#rows.rowOf(key) === noRow, 'is there twice');
     if (key > loading.lastKey) loading.lastKey = key;
     const record = this.#rows.create(key);
+    this.#setWritten(record.row, summandOf(recordChecksum(recordKey, value)));
     const loadedState = {
       future,
       lastGeneration: loaded.generation,
@@ -375,7 +396,7 @@ export class FutureTable implements StateTable {
    * The fast path of `load`: it copies the bytes without creating an object, because a million objects take seconds. Returns false if
    * the record needs `load`, as tombstones, rejections and tied futures do.
    */
-  loadPlain(key: string, place: RecordByteRange): boolean {
+  loadPlain(key: string, place: RecordByteRange, checksum: number): boolean {
     const loading = this.#loading;
     assert(loading !== undefined, 'a record is loaded into a table that is in use');
     const fields = scanPlainRecord(key, place);
@@ -384,6 +405,7 @@ export class FutureTable implements StateTable {
     const isLast = key > loading.lastKey;
     if (!isLast && this.#rows.rowOf(key) !== noRow) return false;
     const row = this.#rows.createEncoded(key, place);
+    this.#setWritten(row, summandOf(checksum));
     if (isLast) {
       loading.lastKey = key;
       this.liveKeys.append(key, row);

@@ -98,6 +98,16 @@ export class KeyRows implements SortableKeys {
     return place?.bytes.subarray(place.from, place.to);
   }
 
+  /** The encoded keys' bytes as they are now, whatever changes later. */
+  freezeEncoded(): Pick<RecordMemory, 'find'> {
+    return this.#encodedByRow.freeze();
+  }
+
+  /** In no particular order. */
+  decoded(): Iterable<KeyRecord> {
+    return this.#decodedByRow.values();
+  }
+
   /** Adds a new key, which is decoded. */
   create(key: string): KeyRecord {
     const row = this.#takeRow();

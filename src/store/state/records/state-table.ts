@@ -36,7 +36,7 @@ export interface StateTable<Others = unknown> {
 export const damaged = (recordKey: string, problem: string, cause?: unknown): FuturestoreError =>
   new FuturestoreError(
     'DATA_DAMAGED',
-    `The state record ${JSON.stringify(recordKey)} ${problem}: replace this member; the other servers have the data`,
+    `The state record ${JSON.stringify(recordKey)} ${problem}`,
     cause === undefined ? undefined : { cause },
   );
 

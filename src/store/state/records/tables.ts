@@ -1,11 +1,13 @@
 /** All tables of the replicated state, and how they are loaded and written. */
+import { NamedRecords, RunningTotal } from '../../../lib/checksums/index.ts';
 import { PackedCursor, PackedRecords } from '../../../protocol/index.ts';
 import { assert } from '../assert.ts';
 import { Digest } from '../digest.ts';
-import type { StateRecords, StateWrite, StoreOptions } from '../types.ts';
+import type { StateRecord, StateRecords, StateWrite, StoreOptions } from '../types.ts';
 import { AccessControl } from './access.ts';
 import { CounterTable } from './counters.ts';
 import { ExpiryGroups } from './expiry-groups.ts';
+import { inKeyOrder } from './frozen-records.ts';
 import { FutureTable } from './futures.ts';
 import { keyRecordPrefix } from './key-record-codec.ts';
 import { MemberTable } from './members.ts';
@@ -26,13 +28,17 @@ export class Tables {
   readonly #all: StateTable<Tables>[] = [];
   /** The table of the record that was loaded last. */
   #lastLoadedTable: StateTable | undefined;
+  /** The total of the records that were loaded or written. It is not replicated, because the servers' bytes differ. */
+  readonly written = new RunningTotal();
+  /** The part of all tables in that total, except for the futures, which keep theirs by row. */
+  readonly #otherWritten = new NamedRecords(this.written);
 
   // The list of all kinds of records. Loading finishes in this order, so a table may use those above it.
   readonly counterTable = this.#add(new CounterTable());
   readonly counters = this.counterTable.values;
   readonly sessions = this.#add(new SessionTable());
   readonly expiries = this.#add(new ExpiryGroups());
-  readonly futures = this.#add(new FutureTable(this.expiries));
+  readonly futures = this.#add(new FutureTable(this.expiries, this.written));
   readonly servers = this.#add(new ServerTable());
   readonly members = this.#add(new MemberTable(this.counters));
   readonly policies = this.#add(new PolicyTable());
@@ -75,7 +81,8 @@ export class Tables {
         bytes[cursor.keyFrom] === futurePrefix[0] && bytes[cursor.keyFrom + 1] === futurePrefix[1];
       if (isFuture) {
         const keyWithoutPrefix = cursor.key(futurePrefix.length);
-        const isLoaded = this.futures.loadPlain(keyWithoutPrefix, cursor);
+        const checksum = bytes.readUInt32BE(cursor.recordFrom);
+        const isLoaded = this.futures.loadPlain(keyWithoutPrefix, cursor, checksum);
         if (isLoaded) continue;
       }
       // The value is copied, because a table may keep a part of it.
@@ -89,6 +96,7 @@ export class Tables {
       this.#lastLoadedTable = this.#all.find(({ prefix }) => key.startsWith(prefix));
     if (this.#lastLoadedTable === undefined) throw damaged(key, 'is of no kind that this version knows');
     this.#lastLoadedTable.load(key, value);
+    if (this.#lastLoadedTable !== this.futures) this.#otherWritten.set(key, value);
   }
 
   /** Lets each table complete its loading. It yields between slices of work, so that the caller can pause. */
@@ -113,21 +121,30 @@ export class Tables {
   takeStateWrites(deferredMax: number): readonly StateWrite[] {
     const writes: StateWrite[] = [];
     this.futures.rewriteExpired(deferredMax);
-    for (const table of this.#all) table.writeChanged((key, value) => writes.push({ key, value }));
+    for (const table of this.#all) {
+      table.writeChanged((key, value) => {
+        if (table !== this.futures) this.#otherWritten.set(key, value);
+        writes.push({ key, value });
+      });
+    }
     return writes;
   }
 
-  /** A hash of all records. It is the same on all replicas that have applied the same entries. */
-  digest(): string {
-    const records: { key: string; value: Uint8Array }[] = [];
+  /** All records as they are now, in the order of their keys. They can be iterated once. */
+  freeze(): Iterable<StateRecord> {
+    const records: StateRecord[] = [];
     const add: WriteRecord = (key, value) => {
       assert(value !== undefined, 'a record that is gone is written');
       records.push({ key, value });
     };
     for (const table of this.#all) table.writeAll(add);
-    records.sort((a, b) => (a.key < b.key ? -1 : 1));
+    return inKeyOrder(this.futures.freezeEncoded(), records);
+  }
+
+  /** A hash of all records. It is the same on all replicas that have applied the same entries. */
+  digest(): string {
     const digest = new Digest();
-    for (const { key, value } of records) {
+    for (const { key, value } of this.freeze()) {
       digest.addText(key);
       digest.addBytes(value);
     }

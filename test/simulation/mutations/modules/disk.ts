@@ -46,6 +46,14 @@ export const diskMutations: readonly Mutation[] = [
     likelySeed: 98,
   },
   {
+    name: 'state-not-added-up',
+    rule: 'A state that lacks a record, or has an earlier version of one, is neither sent nor started with.',
+    file: 'store/disk/checked-state.ts',
+    find: "checkTotal(where, 'state records', found.total, expected);",
+    replace: '',
+    needs: ['wrong_record'],
+  },
+  {
     name: 'lost-writes-not-noticed',
     rule: 'A disk that has lost synced writes is refused.',
     file: 'store/disk/recovery.ts',

@@ -194,6 +194,7 @@ export interface ServerClusterOptions {
   readonly servers: number;
   readonly seed?: number;
   readonly logRetainBytes?: number;
+  readonly diskCheckEveryMs?: number;
   readonly storeBytesMax?: (id: number) => number | undefined;
   readonly fileLimits?: StartServerOptions['fileLimits'];
   readonly sharesCaWithClients?: boolean;
@@ -262,6 +263,7 @@ export class ServerCluster {
       electionTimeoutMs: 1000,
       heartbeatIntervalMs: 100,
       logRetainBytes: this.#options.logRetainBytes ?? 64 * 1024 * 1024,
+      diskCheckEveryMs: this.#options.diskCheckEveryMs,
       storeBytesMax: this.#options.storeBytesMax?.(id),
       fileLimits: this.#options.fileLimits,
       warnings: () => this.#options.warnings?.(id) ?? [],

@@ -1,0 +1,12 @@
+import { vi } from 'vitest';
+import { LevelFlusher } from '../../../src/store/disk/level-flush.ts';
+
+/** Leaves the files as a killed process does: the latest writes are only in LevelDB's log. */
+export const crash = async (database: { close(): Promise<void> }): Promise<void> => {
+  const flush = vi.spyOn(LevelFlusher.prototype, 'flush').mockResolvedValue(true);
+  try {
+    await database.close();
+  } finally {
+    flush.mockRestore();
+  }
+};
