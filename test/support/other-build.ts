@@ -39,6 +39,9 @@ export const firstWithLoops = '86a4d114';
 /** The last one of 0.3, which can read neither refusals in the log nor the numbers of a restored cluster. */
 export const lastOfSeries03 = '453efa64';
 
+/** The last one that stores no totals of its records' checksums. */
+export const lastWithoutTotals = '53b0a31b';
+
 /** The release that most sites upgrade from. Move it with each release. */
 export const previousRelease = '0e01146a';
 

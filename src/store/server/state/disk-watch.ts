@@ -16,7 +16,7 @@ const bytesPerMs = 16 * 1024;
 
 const advice =
   'save a snapshot before this server stops (futurestore snapshot save FILE). ' +
-  'Then stop it and replace it (futurestore member replace NAME), or restore the snapshot if the other servers are no majority';
+  'Then stop it and replace it (futurestore member replace NAME), or restore the snapshot if the others are not a majority';
 
 type Condition =
   | { readonly kind: 'sound' }

@@ -28,7 +28,7 @@ export interface StateTable<Others = unknown> {
   /** Writes each record that has changed since the last call, once, as it is at present. */
   writeChanged(write: WriteRecord): void;
 
-  /** Writes all records. */
+  /** Writes all records, except for the futures that `FutureTable.freezeEncoded` returns. */
   writeAll(write: WriteRecord): void;
 }
 
