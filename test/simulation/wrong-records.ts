@@ -12,10 +12,10 @@ const suitableThemes: ReadonlySet<Plan['theme']> = new Set<Plan['theme']>([
   'snapshot-races',
 ]);
 
-/** Half of the runs check their disks often, so that a false alarm shows. Some of them also get wrong records. */
+/** Most runs check their disks often, so that a false alarm shows. Some of them also get wrong records. */
 export const withWrongRecords = (plan: Plan): Plan => {
   const random = new Random(plan.seed, 'wrong records');
-  if (random.chance(0.5)) return plan;
+  if (random.chance(0.3)) return plan;
   const checked = { ...plan, diskCheckEveryMs: random.pick([700, 3000, 8000]) };
   if (plan.servers.length < 3 || !suitableThemes.has(plan.theme)) return checked;
   const atMs = 3 * plan.electionTimeoutMs + random.whole(0, 1000);
@@ -24,12 +24,19 @@ export const withWrongRecords = (plan: Plan): Plan => {
   const damagedMs = atMs + forMs;
   const crash = { kind: 'crash', silent: false, keepSome: true } as const;
   const faults: Fault[] = [
-    { atMs, kind: 'wrong_record', target, forMs, salt: random.whole(0, 1_000_000) },
+    // Several attempts, because there may be no such record, or no server to spare yet.
+    ...[0, 100, 700].map((laterMs): Fault => ({
+      atMs: atMs + laterMs,
+      kind: 'wrong_record',
+      target,
+      forMs,
+      salt: random.whole(0, 1_000_000),
+    })),
     // This follower needs a snapshot soon after the damage.
     { ...crash, atMs: atMs + 1, target: 'follower', downMs: forMs + random.whole(0, 300) },
   ];
   if (random.chance(0.6))
-    faults.push({ ...crash, atMs: damagedMs + random.whole(1, 2500), target: 'damaged', downMs: 200 });
+    faults.push({ ...crash, atMs: damagedMs + random.whole(300, 3000), target: 'damaged', downMs: 200 });
   if (random.chance(0.5)) {
     const replacement = { kind: 'replace_member', target: 'damaged', how: 'in_place' } as const;
     faults.push({ ...replacement, atMs: damagedMs + 3000, startAfterMs: 100 });

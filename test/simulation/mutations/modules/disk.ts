@@ -52,6 +52,7 @@ export const diskMutations: readonly Mutation[] = [
     find: "checkTotal(where, 'state records', found.total, expected);",
     replace: '',
     needs: ['wrong_record'],
+    likelySeed: 35,
   },
   {
     name: 'lost-writes-not-noticed',
