@@ -254,7 +254,7 @@ const damage: FaultKind = {
             throw new Error(`server ${id} ended with code ${end.code} on damaged data (${told}): ${words}`);
           }
         }
-        const named = /is damaged: (.*?)\. Stop this server/.exec(servers.lastWords(id))?.[1] ?? '?';
+        const named = /is damaged: (.*?)\. Move the directory/.exec(servers.lastWords(id))?.[1] ?? '?';
         if (servers.noReplacement !== undefined) return `${told}; refused: ${named}; stays away`;
         // The others continue without this server for a while.
         await sleep(holdMs(context));

@@ -91,8 +91,8 @@ test.for([firstRelease, previousRelease, lastWithoutTotals])(
   'a data directory goes from %s to this build, back, and forward again, without an alarm',
   { timeout: 1_200_000 },
   async (revision, { skip }) => {
-    const old = await buildOf(revision);
-    if (typeof old === 'string') return skip(old);
+    const found = await buildOf(revision);
+    const old = typeof found === 'string' ? skip(found) : found;
     onTestFinished(() => old.close());
     // The other server keeps the old release, so that a restart is enough to roll back.
     const cluster = await created({

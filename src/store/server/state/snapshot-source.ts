@@ -3,8 +3,8 @@
  * snapshot from memory keeps replaced values in memory until it is closed, and reading the disk also checks it.
  */
 import { snapshotOfRecords, type SnapshotReader, type Storage } from '../../disk/index.ts';
-import type { Configuration, LogIndex } from '../../raft/index.ts';
-import type { AppliedState } from './applied-state.ts';
+import type { Configuration, LogIndex, SnapshotPoint } from '../../raft/index.ts';
+import type { Store } from '../../state/index.ts';
 import type { DiskWatch } from './disk-watch.ts';
 
 export interface OpenedSnapshot {
@@ -16,7 +16,7 @@ export interface OpenedSnapshot {
 export interface SnapshotSourceOptions {
   readonly storage: Pick<Storage, 'openSnapshot'>;
   readonly watch: Pick<DiskWatch, 'isTrusted' | 'readFailed'>;
-  readonly state: Pick<AppliedState, 'applied' | 'store'>;
+  readonly state: { readonly applied: Pick<SnapshotPoint, 'index' | 'term'>; readonly store: Store };
   readonly configurationAt: (index: LogIndex) => Configuration;
   /** The revision of a recently written state, by its last applied index. */
   readonly revisionAt: (index: LogIndex) => number | undefined;
