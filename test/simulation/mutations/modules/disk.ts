@@ -40,7 +40,7 @@ export const diskMutations: readonly Mutation[] = [
     name: 'checksums-not-compared',
     rule: 'A damaged record is found by its checksum.',
     file: 'store/disk/sealed.ts',
-    find: 'return record.readUInt32BE(0) === crc32(content, crc32(name)) ? content : undefined;',
+    find: 'return record.readUInt32BE(0) === recordChecksum(name, content) ? content : undefined;',
     replace: 'return content;',
     needs: ['flip_bit'],
     likelySeed: 98,
