@@ -1,11 +1,21 @@
-/** The rules of .ci/run: which long part it selects, and which skipped tests it accepts. */
+/** The rules of .ci/run: what it runs, what it records of the long parts, and which skipped tests it accepts. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import process from 'node:process';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { temporaryDirectory } from './cli/support/command.ts';
+import { publicModules } from './support/public-modules.ts';
 import { hasPrograms } from './support/requirements.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;
@@ -15,10 +25,29 @@ beforeEach(() => {
 });
 afterEach(() => directory.remove());
 
-const write = (name: string, text: string): void => {
+const write = (name: string, text: string, mode = 0o644): void => {
   mkdirSync(dirname(join(directory.path, name)), { recursive: true });
-  writeFileSync(join(directory.path, name), text);
+  writeFileSync(join(directory.path, name), text, { mode });
 };
+
+const git = (line: string, cwd = directory.path): string =>
+  execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...line.split(' ')], {
+    cwd,
+    encoding: 'utf8',
+    stdio: 'pipe',
+  }).trim();
+
+/** Commits all files, and returns the commit's short name. */
+const commit = (cwd = directory.path): string => {
+  for (const line of ['init -q', 'add .', 'commit -q --no-gpg-sign --allow-empty -m change']) git(line, cwd);
+  return git('rev-parse HEAD', cwd).slice(0, 12);
+};
+
+const longParts = execFileSync('bash', ['-c', '. .ci/long-parts; echo "${long_parts[*]}"'], {
+  encoding: 'utf8',
+})
+  .trim()
+  .split(' ');
 
 test.skipIf(!hasPrograms('git'))('the long parts name only tests that exist', () => {
   const script = '. .ci/long-parts; files_of_parts "${!long_files[@]}"; echo "${measured_on_every_push[@]}"';
@@ -42,54 +71,45 @@ test('the nightly workflow has a job for each long part', () => {
   const output = join(directory.path, 'output');
   const script = jobs.list.steps.map(({ run }) => run ?? '').join('\n');
   execFileSync('bash', ['-e', '-c', script], { env: { ...process.env, GITHUB_OUTPUT: output } });
-  const { stderr } = spawnSync('bash', ['.ci/run', '--unknown'], { encoding: 'utf8' });
-  const parts = /^parts: (.*)/m.exec(stderr)?.[1]?.split(' ');
-  expect(readFileSync(output, 'utf8')).toBe(`parts=${JSON.stringify(parts)}\n`);
+  expect(readFileSync(output, 'utf8')).toBe(`parts=${JSON.stringify(longParts)}\n`);
 });
 
-describe.skipIf(!hasPrograms('git'))('the long part', () => {
-  const commit = (hour: string, file: string, lines: number): void => {
-    write(file, 'line\n'.repeat(lines));
-    const env = { ...process.env, GIT_COMMITTER_DATE: `2026-01-01T${hour}:00:00Z` };
-    const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
-    for (const args of ['init -q', 'add .', 'commit -q --no-gpg-sign -m change'])
-      execFileSync('git', [...identity, ...args.split(' ')], { cwd: directory.path, env, stdio: 'pipe' });
+test('a release is published only after the fixed steps and all long parts have passed', () => {
+  interface Workflow {
+    readonly on: object;
+    readonly jobs: Readonly<Record<string, { readonly needs?: string[]; readonly uses?: string }>>;
+  }
+  const read = (path: string): Workflow => parse(readFileSync(path, 'utf8')) as Workflow;
+  const { jobs } = read('.github/workflows/release.yml');
+  const called = [jobs['publish']?.needs ?? []].flat().flatMap((name) => jobs[name]?.uses ?? []);
+  expect(called).toEqual(['./.github/workflows/ci.yml', './.github/workflows/nightly.yml']);
+  for (const path of called) expect(read(path).on).toHaveProperty('workflow_call');
+  // Either would let the job run after a failure.
+  expect(jobs['publish']).not.toHaveProperty('if');
+  expect(JSON.stringify([jobs, ...called.map(read)])).not.toContain('continue-on-error');
+});
+
+test('the manual has a row for each long part', () => {
+  const page = readFileSync('docs/internals/testing.md', 'utf8');
+  const rows = /^\| Part \|.*\n.*\n((?:\|.*\n)+)/m.exec(page)?.[1]?.trim().split('\n') ?? [];
+  const names = rows.flatMap((row) => row.split('|')[1]?.match(/(?<=`)[\w-]+(?=`)/g) ?? []);
+  expect(names.toSorted()).toEqual(longParts.toSorted());
+});
+
+describe.skipIf(!hasPrograms('git'))('the long parts that a change touches', () => {
+  const touchedBy = (file: string): string[] => {
+    commit();
+    write(file, '');
+    const script = '. .ci/long-parts; touched_parts HEAD';
+    return execFileSync('bash', ['-c', script], { cwd: directory.path, encoding: 'utf8' }).trim().split('\n');
   };
-  const list = (base = '') =>
-    spawnSync('bash', ['.ci/run', '--list'], {
-      cwd: directory.path,
-      env: { ...process.env, CI_BASE: base },
-      encoding: 'utf8',
-    });
-
-  beforeEach(() => {
-    commit('01', 'README.md', 1);
-    commit('02', 'src/store/gateway/earlier.ts', 100);
-    commit('10', 'src/orchestration/reruns/more.ts', 20);
-    commit('11', 'src/dashboard/page/less.ts', 10);
-  });
-
-  test('is the one with the most changed lines in the last four hours', () => {
-    expect(list().stdout).toContain('selects the long part reruns\n');
-  });
-
-  test('counts changes from CI_BASE, which must be a commit', () => {
-    expect(list('HEAD~1').stdout).toContain('selects the long part browser\n');
-    expect(list('HEAD~3').stdout).toContain('selects the long part agents\n');
-    expect(list('none')).toMatchObject({
-      status: 1,
-      stderr: expect.stringContaining('is no commit') as string,
-    });
-  });
 
   test.each([
     ['src/relay/turns/change.ts', 'upgrade-turns'],
     ['src/orchestration/plans/engine/change.ts', 'upgrade-during-plan'],
-  ])('for %s has the test %s, which runs that code beside older releases', (file, name) => {
-    commit('12', file, 1);
-    const [, part = ''] = /selects the long part (\S+)/.exec(list('HEAD~1').stdout) ?? [];
-    const script = '. .ci/long-parts; files_of_parts "$1"';
-    expect(execFileSync('bash', ['-c', script, 'bash', part], { encoding: 'utf8' })).toContain(
+  ])('for %s have the test %s, which runs that code beside older releases', (file, name) => {
+    const script = '. .ci/long-parts; files_of_parts "$@"';
+    expect(execFileSync('bash', ['-c', script, 'bash', ...touchedBy(file)], { encoding: 'utf8' })).toContain(
       `/${name}.test.ts`,
     );
   });
@@ -100,39 +120,206 @@ describe.skipIf(!hasPrograms('git'))('the long part', () => {
     ['src/client/connection/silence-watch.ts', ['simulation', 'failover']],
     ['src/client/session-recovery.ts', ['simulation']],
     ['src/client/engine.ts', ['simulation']],
-  ])('for %s is one of %j', (file, parts) => {
+  ])('for %s are %j', (file, parts) => {
     expect(existsSync(file)).toBe(true);
-    commit('12', file, 1);
-    const { stdout } = list('HEAD~1');
-    expect(stdout).toContain(`: ${parts.map((part) => `${part}:1`).join(' ')}\n`);
-    expect(parts).toContain(/selects the long part (\S+)/.exec(stdout)?.[1]);
-  });
-
-  test('is selected even if no part has a change', () => {
-    expect(list('HEAD').stdout).toMatch(/: none\n.* selects the long part [\w-]+\n/);
+    expect(touchedBy(file)).toEqual(parts);
   });
 });
 
-test('a skipped test is a failure unless .ci/skips lists it for its file', () => {
+describe.skipIf(!hasPrograms('git'))('.ci/run, with stand-ins for the programs that it starts', () => {
+  const own = (name: string): string => join(directory.path, 'own', name);
+
+  /** `calls`: a line for each start of a stand-in. */
+  const run = (line: string, env: Readonly<Record<string, string>> = {}) => {
+    write('own/calls', '');
+    const result = spawnSync('bash', ['.ci/run', ...line.split(' ').filter(Boolean)], {
+      cwd: directory.path,
+      env: { PATH: `${own('bin')}:${process.env['PATH']}`, HOME: own('home'), ...env },
+      encoding: 'utf8',
+    });
+    return { ...result, calls: readFileSync(own('calls'), 'utf8').split('\n').slice(0, -1) };
+  };
+
+  beforeEach(() => {
+    const standIn = `#!/bin/sh
+      [ "$1" != -p ] || exec echo "\${NODE_VERSION:-26}"
+      [ "$2" != --silent ] || exit 1
+      echo "\${0##*/} $*" >>${own('calls')}
+      [ -z "$CI_RESULTS" ] || echo '1 0 0' >"$CI_RESULTS"`;
+    for (const name of ['own/bin/npm', 'own/bin/node', '.ci/lint-puppet']) write(name, standIn, 0o755);
+    write('own/bin/puppet', '#!/bin/sh', 0o755);
+    write('.ci/puppet8', '#!/bin/sh\n[ "$1" = cached ] || { shift 2; exec "$@"; }', 0o755);
+    write('.ci/programs', 'install_programs() { :; }');
+    write('.gitignore', 'own\n');
+  });
+
+  test('runs the same for every commit, and names the parts that it leaves out', () => {
+    commit();
+    const first = run('');
+    write('src/store/raft/election.ts', 'line\n'.repeat(100));
+    commit();
+    expect(run('').calls).toEqual(first.calls);
+    expect(first.calls).toContainEqual(expect.stringMatching(/simulate -- --liveness --seed \d+ /));
+    expect(first.stdout).toContain(`\nleft to npm run test:long: ${longParts.join(' ')}\n`);
+    expect(first.stdout).toMatch(/\n\d+ passed, 0 failed\n$/);
+    expect(first.status).toBe(0);
+  });
+
+  describe('--long', () => {
+    let head: string;
+
+    /** The table's rows without their times, and the lines after it. */
+    const tableOf = ({ stdout }: { readonly stdout: string }): string[] =>
+      (stdout.split(/^PART .*\n/m)[1] ?? '')
+        .trim()
+        .split('\n')
+        .map((row) => row.replace(/ +\d+ min \d\d s$/, '').replaceAll(/ +/g, ' '));
+    const partsOf = ({ calls }: { readonly calls: readonly string[] }): string[] =>
+      calls.flatMap((call) => /^npm part (.*)/.exec(call)?.[1] ?? []);
+    const advice = 'to run the others: npm run test:long -- --continue';
+
+    beforeEach(() => {
+      // The variable with a part's name replaces its last step.
+      appendFileSync(
+        join(directory.path, '.ci/long-parts'),
+        `long_parts=(one two three)
+        long_part() { npm part "$1" "$seed"; eval "\${!1:-step test true}"; }`,
+      );
+      head = commit();
+    });
+
+    test('records each part outside the repository, and ends with a table of all', () => {
+      const ran = run('--long one two', { SEED: '7', two: 'step test false' });
+      expect(ran.stdout).toContain('\nto repeat it: SEED=7 npm run test:long -- two\n');
+      expect(ran.stdout).toMatch(/^one +passed .* 0 min \d\d s$/m);
+      expect(tableOf(ran)).toEqual([
+        `one passed ${head} 7`,
+        `two failed ${head} 7`,
+        'three not run - - -',
+        `1 of 3 parts have passed on ${head}`,
+        advice,
+      ]);
+      expect([ran.status, git('status --porcelain')]).toEqual([1, '']);
+      const shown = run('--long --results');
+      expect([shown.status, shown.calls, tableOf(shown)]).toEqual([1, [], tableOf(ran)]);
+    });
+
+    test('continues with the parts that have not passed, and repeats the seed of a failure or an interruption', () => {
+      run('--long', { SEED: '7', one: 'step test false', three: 'kill -INT $$' });
+      expect(tableOf(run('--long --results'))).toContain(`three unfinished ${head} 7 -`);
+      expect(partsOf(run('--long --continue three'))).toEqual(['three 7']);
+      const continued = run('--long --continue');
+      expect([continued.status, partsOf(continued)]).toEqual([0, ['one 7']]);
+      for (const option of ['--continue', '--results']) {
+        const done = run(`--long ${option}`);
+        expect([done.status, done.calls]).toEqual([0, []]);
+        expect(tableOf(done).at(-1)).toBe(`3 of 3 parts have passed on ${head}`);
+      }
+    });
+
+    test('shows the results of another commit, but counts only those of the present one', () => {
+      run('--long', { SEED: '7', two: 'step test false' });
+      const next = commit();
+      expect(tableOf(run('--long one', { SEED: '8' }))).toEqual([
+        `one passed ${next} 8`,
+        `two failed ${head} 7`,
+        `three passed ${head} 7`,
+        `1 of 3 parts have passed on ${next}`,
+        advice,
+      ]);
+      expect(partsOf(run('--long --continue', { SEED: '9' }))).toEqual(['two 9', 'three 9']);
+      git(`checkout -q ${head}`);
+      expect(partsOf(run('--long --continue'))).toEqual(['two 7']);
+    });
+
+    test('a failure replaces an earlier pass', () => {
+      run('--long');
+      run('--long two', { SEED: '8', two: 'step test false' });
+      expect(partsOf(run('--long --continue'))).toEqual(['two 8']);
+    });
+
+    test('counts no result of files that differ from the commit, also if they change during the run', () => {
+      const ran = run('--long one two', { SEED: '7', two: 'touch new; step test true' });
+      expect(tableOf(ran).slice(0, 2)).toEqual([`one passed ${head} 7`, `two disturbed ${head} 7`]);
+      expect(tableOf(run('--long', { SEED: '7' })).slice(-2)).toEqual([
+        `three passed ${head}+changes 7`,
+        expect.stringContaining('no part counts as passed'),
+      ]);
+      expect(run('--long --continue')).toMatchObject({
+        status: 2,
+        stderr: expect.stringContaining('commit them') as string,
+      });
+      rmSync(join(directory.path, 'new'));
+      expect(partsOf(run('--long --continue', { SEED: '8' }))).toEqual(['two 7', 'three 8']);
+    });
+
+    test.each([
+      ['runs no test', { one: ':' }],
+      ['lacks the newer Node.js', { one: 'step test true; tests_on_newer_node', NODE_VERSION: '20' }],
+    ])('a part that %s has not passed', (_, env) => {
+      const ran = run('--long one', { SEED: '7', ...env });
+      expect([ran.status, tableOf(ran)[0]]).toEqual([1, `one failed ${head} 7`]);
+    });
+  });
+});
+
+test.skipIf(!hasPrograms('git'))("the public Puppet modules are checked out at the manual's commits", () => {
+  const source = join(directory.path, 'github/owner/puppet-shop');
+  write('github/owner/puppet-shop/version', 'listed');
+  const listed = commit(source);
+  write('github/owner/puppet-shop/version', 'later');
+  commit(source);
+  const page = readFileSync('docs/internals/testing.md', 'utf8');
+  const rows = /^\| Module \|.*\n.*\n((?:\|.*\n)+)/m.exec(page)?.[1] ?? '';
+  const row = rows.replace(
+    /^\| \w+ \| `\S+` \| `\w+`(.*\n)[^]*/,
+    `| shop | \`owner/puppet-shop\` | \`${listed}\`$1`,
+  );
+  write('docs/internals/testing.md', page.replace(rows, row));
+  const env = {
+    ...process.env,
+    GIT_ALLOW_PROTOCOL: 'file',
+    GIT_CONFIG_COUNT: '1',
+    GIT_CONFIG_KEY_0: `url.${directory.path}/github/.insteadOf`,
+    GIT_CONFIG_VALUE_0: 'https://github.com/',
+  };
+  execFileSync('.ci/puppet-modules', ['modules'], { cwd: directory.path, env });
+  expect(readFileSync(join(directory.path, 'modules/shop/version'), 'utf8')).toBe('listed');
+});
+
+/** The first lines that the reporter writes for a test file. */
+const reportOn = (source: string): string[] => {
   symlinkSync(resolve('node_modules'), join(directory.path, 'node_modules'));
-  write(
-    '.ci/skips',
-    '# A comment\na.test.mjs | by title | why\n* | by reason | why\nb.test.mjs | elsewhere | why\n',
-  );
-  write(
-    'a.test.mjs',
-    `test('passes', () => {});
-    test.skip('listed by title', () => {});
-    test('listed', ({ skip }) => skip('by reason'));
-    test('listed elsewhere', ({ skip }) => skip('no puppet'));`,
-  );
+  write('a.test.mjs', source);
   const results = join(directory.path, 'results');
   const vitest = [resolve('node_modules/vitest/vitest.mjs'), 'run', '--no-cache', '--globals'];
   execFileSync(process.execPath, [...vitest, '--reporter=./.ci/reporter.mjs'], {
     cwd: directory.path,
     env: { ...process.env, CI_RESULTS: results },
   });
-  expect(readFileSync(results, 'utf8').split('\n').slice(0, 2)).toEqual([
+  return readFileSync(results, 'utf8').split('\n').slice(0, 2);
+};
+
+test('public-modules does not pass without the current Puppet modules', () => {
+  const { missing } = publicModules('current', ['absent']);
+  const [counts] = reportOn(
+    `test('passes', () => {}); test('main', ({ skip }) => skip('it needs ${missing}'));`,
+  );
+  expect(counts).toBe('1 1 0');
+});
+
+test('a skipped test is a failure unless .ci/skips lists it for its file', () => {
+  write(
+    '.ci/skips',
+    '# A comment\na.test.mjs | by title | why\n* | by reason | why\nb.test.mjs | elsewhere | why\n',
+  );
+  const report = reportOn(
+    `test('passes', () => {});
+    test.skip('listed by title', () => {});
+    test('listed', ({ skip }) => skip('by reason'));
+    test('listed elsewhere', ({ skip }) => skip('no puppet'));`,
+  );
+  expect(report).toEqual([
     '1 1 2',
     'failed: skipped, but not in .ci/skips: a.test.mjs: "listed elsewhere": no puppet',
   ]);

@@ -5,6 +5,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -19,9 +20,6 @@ jobs:
       options: --privileged --init
       # Overlay mounts cannot keep their changes on the container's own overlay.
       volumes: [/tmp]
-    env:
-      # The first push of a branch has no earlier commit.
-      CI_BASE: ${{ github.event.pull_request.base.sha || (!github.event.created && !github.event.forced && github.event.before) || '' }}
     steps:
       - uses: actions/checkout@v4
         with:

@@ -5,6 +5,7 @@ on:
   schedule:
     - cron: '17 1 * * *'
   workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
@@ -39,10 +40,13 @@ jobs:
       volumes: [/tmp]
     env:
       PART: ${{ matrix.part }}
+      PUPPET_MODULES: /opt/puppet-modules
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - if: matrix.part == 'public-modules'
+        run: .ci/puppet-modules "$PUPPET_MODULES"
       # Draws a fresh seed, and prints the command that repeats the run.
       - run: .ci/run --long "$PART"

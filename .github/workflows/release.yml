@@ -12,6 +12,12 @@ env:
   TAG: ${{ github.ref_name }}
 
 jobs:
+  fixed-steps:
+    uses: ./.github/workflows/ci.yml
+
+  long-parts:
+    uses: ./.github/workflows/nightly.yml
+
   build:
     runs-on: ubuntu-latest
     timeout-minutes: 30
@@ -34,7 +40,7 @@ jobs:
 
   # A separate job, so that no dependency's code runs with the permission to write.
   publish:
-    needs: build
+    needs: [fixed-steps, long-parts, build]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     permissions:
