@@ -90,8 +90,9 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
 
     test('with the library that it needs, and another run changes nothing', async () => {
       await machine.ask(`rm -rf /var/lib/puppet/ssl && mkdir -p /var/lib/puppet/ssl/{certs,private_keys} && cd /var/lib/puppet/ssl &&
-        openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=rocky.site -keyout private_keys/rocky.site.pem -out certs/rocky.site.pem &&
-        cp certs/rocky.site.pem certs/ca.pem`);
+        openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout ca.key -out certs/ca.pem &&
+        openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=rocky.site -CA certs/ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE \
+          -keyout private_keys/rocky.site.pem -out certs/rocky.site.pem`);
       await provide('1.0.0-rc.1', nodeScript);
       await apply(2);
       expect(await machine.ask('rpm -q libatomic')).toBe('libatomic-1-1.el9.noarch');
