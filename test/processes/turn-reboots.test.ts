@@ -306,7 +306,11 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
   test('a failure in the turn outlasts the boot, also if the run is killed, and causes no further reboot', async () => {
     const manifest = `${reboot('apply => finished')} ${exec('restart', '/bin/false')}
       ${guard("[Reboot['after'], Exec['restart']]")}`;
-    await apply(manifest + exec('shutdown', 'kill -KILL $PPID', 'provider => shell'));
+    // Unrelated work overtakes what waits for the turn. A dependent of the restart would be skipped.
+    const shutdown = exec('shutdown', 'kill -KILL $PPID', "provider => shell, require => Reboot['after']");
+    const killed = await apply(manifest + shutdown);
+    expect(killed).toContain('Exec[restart]: Failed to call refresh');
+    expect(killed).not.toContain('Applied catalog');
     await boot();
     await expect.poll(failure).toContain('Exec[restart] failed');
     const output = await apply(manifest);
