@@ -50,6 +50,9 @@ futurestore::orders()
 futurestore::observe()
 if $facts['expression'] {
   notify { 'result': message => inline_epp("<%= futurestore::json(\${facts['expression']}) %>") }
+} elsif $facts['awaited'] {
+  $address = futurestore::placeholder($facts['awaited'], { 'type' => 'ipv4' })
+  notify { 'backend': message => "é http://\${address}:8080" }
 } elsif !$facts['is_classified'] {
   include futurestore
 }`;
@@ -212,6 +215,17 @@ describe.skipIf(missing !== undefined)('a real Puppet server', () => {
       `<v/${text}>`,
       'https://%{HTTP_HOST}/',
     ]);
+  });
+
+  test('turns a placeholder in a string into an await on the node', async () => {
+    const key = 'nodes/app1/out/address';
+    const facts = { futurestore: { placeholders: true }, awaited: key };
+    const awaited = { __ptype: 'Deferred', name: 'futurestore::await', arguments: [key, expect.anything()] };
+    expect(parameterOf(await compile(web, '{}', facts), 'backend', 'message')).toEqual({
+      __ptype: 'Deferred',
+      name: 'join',
+      arguments: [['é http://', awaited, ':8080'], ''],
+    });
   });
 
   test('chooses the newest package for a new node, and skips an unsupported one', async () => {
