@@ -81,6 +81,11 @@ export class Disk {
     this.slowness = syncMs / this.#latencyMs;
   }
 
+  /** About how long a synced write takes while the disk is slowed down, or else 0. */
+  get slowSyncMs(): number {
+    return this.slowness > 1 ? this.slowness * this.#latencyMs : 0;
+  }
+
   get full(): boolean {
     return this.#time.nowMs < this.fullUntilMs;
   }

@@ -11,6 +11,10 @@ const honestReadiness = 'readiness is honest';
 const probePauseMs = 2000;
 /** The time that the client gets to return to a server that has just become ready. */
 const returnMs = 3000;
+/** A server stays ready while it gets each entry within this time (monitoring.md). */
+const readyLagMs = 3000;
+/** The client that returns resumes its session, and then writes. */
+const entriesPerReturn = 2;
 
 export class ReadinessProbe {
   readonly #world: World;
@@ -41,7 +45,7 @@ export class ReadinessProbe {
   check(mustBeReady: boolean, slownessMs: number): void {
     const world = this.#world;
     const { time, agentNetwork } = world;
-    const { id, process } = this.#machine;
+    const { id, process, disk } = this.#machine;
     if (process?.life.stopped === true) return;
     const { ready, reasons } = process?.server.readiness() ?? { ready: false, reasons: ['it is down'] };
     if (ready !== this.#readySinceMs < Infinity) {
@@ -52,10 +56,11 @@ export class ReadinessProbe {
       world.fail(honestReadiness, `server ${id} is healthy, but not ready: ${reasons.join('; ')}`);
     // A server cannot know of agents that do not get through to it.
     if (agentNetwork.isCut(id) || agentNetwork.refusing.has(id)) return;
-    if (
-      time.nowMs >
-      Math.max(this.#askedAtMs + stalledServerMs, this.#readySinceMs + returnMs) + slownessMs
-    ) {
+    // An entry waits for one sync, and needs another. A disk that is too slow for a ready server gets no extra time.
+    const entryMs = 2 * disk.slowSyncMs;
+    const servedAtMs =
+      this.#readySinceMs + returnMs + (entryMs <= readyLagMs ? entriesPerReturn * entryMs : 0);
+    if (time.nowMs > Math.max(this.#askedAtMs + stalledServerMs, servedAtMs) + slownessMs) {
       const waitedMs = Math.round(time.nowMs - this.#askedAtMs);
       world.fail(honestReadiness, `server ${id} is ready, but a write has waited there for ${waitedMs} ms`);
     }
