@@ -505,7 +505,7 @@ export class World {
     });
     return {
       asked: (requests) => {
-        checks.asked(requests);
+        this.judge(() => checks.asked(requests));
         if (ambushes.waits && requests.some((one) => one.kind === 'session_open' && !one.resume))
           ambushes.opening(machine);
       },

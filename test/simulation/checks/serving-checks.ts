@@ -42,6 +42,8 @@ export class ServingChecks {
   readonly #open = new Map<number, Map<number, Asked>>();
   /** The open session of each connection. */
   readonly #sessions = new Map<number, string>();
+  /** Each connection's latest request to open a session. */
+  readonly #openings = new Map<number, Extract<GatewayRequest, { kind: 'session_open' }>>();
   /** The server's estimate of cluster time before its present turn. Values that had expired by then must not be shown. */
   #thenMs = 0;
 
@@ -60,7 +62,22 @@ export class ServingChecks {
       let open = this.#open.get(request.connection);
       if (open === undefined) this.#open.set(request.connection, (open = new Map()));
       open.set(request.request, { request, revision });
+      if (request.kind === 'session_open') this.#openings.set(request.connection, request);
+      if (request.kind === 'write') this.#checkOpened(request, open);
     }
+  }
+
+  /** Servers accept a write behind an unanswered opening, but a client that sends one risks applying it twice (client/session.ts). */
+  #checkOpened(
+    { connection, session, sequence }: Extract<GatewayRequest, { kind: 'write' }>,
+    unanswered: ReadonlyMap<number, Asked>,
+  ): void {
+    const opening = this.#openings.get(connection);
+    if (opening?.session === session && unanswered.get(opening.request)?.request === opening)
+      violated(
+        'writes wait for their session',
+        `${this.#name} got write ${sequence} of session ${session} before it had answered the session's opening`,
+      );
   }
 
   noticed(notices: readonly GatewayNotice[]): void {
@@ -68,6 +85,7 @@ export class ServingChecks {
       if (notice.kind === 'cancel') this.#open.get(notice.connection)?.delete(notice.request);
       else if (notice.kind === 'closed') {
         this.#open.delete(notice.connection);
+        this.#openings.delete(notice.connection);
         const session = notice.session ?? this.#sessions.get(notice.connection);
         this.#sessions.delete(notice.connection);
         if (session !== undefined) this.#state.sessions.left(this.#member, session);

@@ -66,6 +66,8 @@ export class Bounds {
       this.#slownessMs += syncsPerRequest * burden.syncMs;
     if (burden.kind === 'flood')
       this.#slownessMs += (transfersPerRequest * 1000 * burden.valueBytes) / burden.bytesPerSecond;
+    if (burden.kind === 'large_upload')
+      this.#slownessMs += (1000 * burden.valueBytes) / burden.bytesPerSecond;
     if (burden.kind === 'narrow_agent_link') this.#slownessMs += largeTransferMs;
     if (burden.kind === 'distant_agents') this.#slownessMs += tripsPerRequest * burden.latencyMs;
   }

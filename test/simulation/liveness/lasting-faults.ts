@@ -4,7 +4,7 @@ import { hold } from '../programs.ts';
 import type { Random } from '../random.ts';
 import type { World } from '../world.ts';
 import type { Bounds } from './bounds.ts';
-import { fillAndKeepWriting, flood, hoard, returning } from './loads.ts';
+import { fillAndKeepWriting, flood, hoard, returning, upload } from './loads.ts';
 import { minorityOf, type Burden, type LastingFault, type ServerFault } from './plan.ts';
 import type { Witnesses } from './witnesses.ts';
 
@@ -120,6 +120,12 @@ export class LastingFaults {
         for (const link of machines.flatMap(({ id }) => this.#linksOf(id)))
           peers.narrow(...link, burden.bytesPerSecond);
         return hold(programs, 'no request fails', flood(programs, burden.valueBytes));
+      case 'large_upload': {
+        const { id } = this.#victim('follower');
+        for (const link of this.#linksOf(id))
+          if (link[0] === id) peers.narrow(...link, burden.bytesPerSecond);
+        return hold(programs, 'no request fails', upload(programs, id, burden.valueBytes));
+      }
       case 'hoarding':
         return hold(programs, 'bounded store', hoard(programs));
       case 'narrow_agent_link':

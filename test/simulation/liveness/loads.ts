@@ -1,5 +1,6 @@
 /** Programs that only put load on the cluster. */
 import { FuturestoreError } from '../../../src/client/index.ts';
+import { AgentNetwork } from '../agent-network.ts';
 import { pause, type ProgramWorld } from '../programs.ts';
 import { programNumbers, startClient } from './users.ts';
 
@@ -43,6 +44,12 @@ export const flood = (world: ProgramWorld, valueBytes: number): Promise<unknown>
     );
   });
   return Promise.all(writers.flat());
+};
+
+export const upload = async (world: ProgramWorld, server: number, valueBytes: number): Promise<void> => {
+  const endpoints = [AgentNetwork.endpointOf(server)];
+  const { client } = startClient(world, 'uploader', programNumbers.load, { endpoints });
+  await client.resolve('upload', world.random('uploaded value').bytes(valueBytes));
 };
 
 /** The lowest size limit of the servers. */

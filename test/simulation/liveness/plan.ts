@@ -34,6 +34,8 @@ export type Burden =
   | { readonly kind: 'all_disks_stutter'; readonly syncMs: number }
   /** One principal overwrites values as fast as it can, and all links between servers are narrow. */
   | { readonly kind: 'flood'; readonly valueBytes: number; readonly bytesPerSecond: number }
+  /** A follower forwards one value, which takes many seconds. Only the links from that follower are narrow, so nothing large reaches it meanwhile. */
+  | { readonly kind: 'large_upload'; readonly valueBytes: number; readonly bytesPerSecond: number }
   /** One principal keeps adding keys. The servers have different size limits. */
   | { readonly kind: 'hoarding' }
   /** One more user writes and reads values that take many seconds to cross its link. */

@@ -102,6 +102,16 @@ const drawStutter = (random: Random): LivenessPlan | undefined => {
   return { unhealed: 0, faults: [{ afterMs: random.whole(0, 2000), kind: 'all_disks_stutter', syncMs }] };
 };
 
+/** In one run of 32, a follower's acknowledgements wait behind a value for longer than it may lag. */
+const drawUpload = (random: Random): LivenessPlan | undefined => {
+  if (!random.chance(1 / 32)) return undefined;
+  const afterMs = random.whole(0, 2000);
+  return {
+    unhealed: 0,
+    faults: [{ afterMs, kind: 'large_upload', valueBytes: 300_000, bytesPerSecond: 50_000 }],
+  };
+};
+
 /** A fault that still lasts when the random phase ends, so that there is one to keep. */
 const drawLastFault = (random: Random, durationMs: number): Fault => {
   const forMs = random.whole(100, 3000);
@@ -126,6 +136,7 @@ export const drawLivenessPlan = (seed: number): Plan => {
     drawOverload(new Random(seed, 'overload')) ??
     drawStallThenFreeze(new Random(seed, 'stall')) ??
     drawStutter(new Random(seed, 'stutter')) ??
+    drawUpload(new Random(seed, 'upload')) ??
     drawLiveness(random, drawn.servers.length);
   const durationMs = Math.min(drawn.durationMs, randomPhaseMsMax);
   const isHoarding = liveness.faults.some(({ kind }) => kind === 'hoarding');

@@ -41,8 +41,7 @@ export const clientMutations: readonly Mutation[] = [
     file: 'client/session.ts',
     find: "return this.#state.kind === 'attached';",
     replace: "return this.#state.kind === 'attached' || this.#state.kind === 'opening';",
-    needs: ['lost-session-opening'],
-    likelySeed: 1479,
+    quick: true,
   },
   {
     name: 'no-way-back',

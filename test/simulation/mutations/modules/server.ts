@@ -182,8 +182,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'parts.health.transferring();',
     replace: "if (direction === 'in') parts.health.transferring();",
     liveness: true,
-    needs: ['flood'],
-    likelySeed: 333,
+    needs: ['large_upload'],
   },
   {
     name: 'hoarder-takes-all',
