@@ -283,7 +283,7 @@ test.skipIf(!hasPrograms('git'))("the public Puppet modules are checked out at t
     GIT_CONFIG_KEY_0: `url.${directory.path}/github/.insteadOf`,
     GIT_CONFIG_VALUE_0: 'https://github.com/',
   };
-  execFileSync('.ci/puppet-modules', ['modules'], { cwd: directory.path, env });
+  execFileSync('bash', ['.ci/puppet-modules', 'modules'], { cwd: directory.path, env });
   expect(readFileSync(join(directory.path, 'modules/shop/version'), 'utf8')).toBe('listed');
 });
 
