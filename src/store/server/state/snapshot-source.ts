@@ -2,7 +2,12 @@
  * Opens snapshots for backups and peers: from disk while that can be trusted, and otherwise from memory. The disk is preferred, because a
  * snapshot from memory keeps replaced values in memory until it is closed, and reading the disk also checks it.
  */
-import { snapshotOfRecords, type SnapshotReader, type Storage } from '../../disk/index.ts';
+import {
+  DamagedDirectoryError,
+  snapshotOfRecords,
+  type SnapshotReader,
+  type Storage,
+} from '../../disk/index.ts';
 import type { Configuration, LogIndex, SnapshotPoint } from '../../raft/index.ts';
 import type { Store } from '../../state/index.ts';
 import type { DiskWatch } from './disk-watch.ts';
@@ -49,7 +54,8 @@ export class SnapshotSource {
           return readAhead.pop() ?? (await reader.next());
         } catch (error) {
           watch.readFailed(error);
-          throw error;
+          // The caller logs this. The error's own advice is for a server that cannot start.
+          throw error instanceof DamagedDirectoryError ? new Error(`damaged data: ${error.what}`) : error;
         }
       };
       return { point: reader.point, next, close: () => reader.close() };
