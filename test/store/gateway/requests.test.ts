@@ -441,6 +441,24 @@ describe('limits', () => {
     expect((await agent.failure(2)).code).toBe('CANCELLED');
   });
 
+  test('a cancel makes room for the requests behind it in its frame', async () => {
+    const position = { clusterId: 'c0ffee', epoch: 3, revision: 10 };
+    agent.request(subscribe('shared/a'), 1);
+    await rig.port.until((port) => port.requests.length === 1);
+    deliver(1, { kind: 'subscribed', position, reset: false });
+    await agent.answer(1);
+    const cancel = (request: number): RequestBody => ({ kind: 'cancel', request });
+    const again = subscribe('shared/a');
+    const bodies = [again, again, cancel(1), again, cancel(2), again];
+    const submittedAtNotice: number[] = [];
+    rig.port.onSubmit = () => void submittedAtNotice.push(rig.port.notices.length);
+    agent.send({ requests: bodies.map((body, at) => ({ id: at + 2, body })) });
+    expect((await agent.failure(3)).code).toBe('LIMIT_EXCEEDED');
+    expect((await agent.failure(2)).code).toBe('CANCELLED');
+    expect(rig.port.requests.map(({ request }) => request)).toEqual([1, 2, 5, 7]);
+    expect(submittedAtNotice, 'the server gets them in that order too').toEqual([0, 1, 2]);
+  });
+
   test('subscriptions are limited, and make room when they end', async () => {
     agent.request(subscribe('shared/a'), 1);
     agent.request(subscribe('shared/b'), 2);

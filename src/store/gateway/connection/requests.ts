@@ -221,14 +221,19 @@ export class Requests {
   // ---- admitting requests ----
 
   handle({ requests }: ReceivedClientFrame): void {
-    const admitted: GatewayRequest[] = [];
-    let cancels: { readonly id: number; readonly target: number }[] | undefined;
+    let admitted: GatewayRequest[] = [];
+    let earlyCancels: { readonly id: number; readonly target: number }[] | undefined;
     for (const request of requests) {
       if ('refused' in request) {
         this.refuse(request.id, request.refused, 'malformed');
       } else if (request.body.kind === 'cancel') {
-        cancels ??= [];
-        cancels.push({ id: request.id, target: request.body.request });
+        const target = request.body.request;
+        if (this.#isIdInUse(target)) {
+          // A cancel makes room for the requests behind it. The server must get those before it first, since it may name one of them.
+          if (admitted.length > 0) this.#setup.port.submit(admitted);
+          admitted = [];
+          this.#cancel(request.id, target);
+        } else (earlyCancels ??= []).push({ id: request.id, target });
       } else if (request.body.kind === 'authenticate') {
         const { id, body } = request;
         if (this.#isIdInUse(id)) this.refuse(id, failures.idInUse(id), body.kind);
@@ -239,8 +244,8 @@ export class Requests {
       }
     }
     if (admitted.length > 0) this.#setup.port.submit(admitted);
-    // Last, because the cancelled request may be in the same frame.
-    if (cancels !== undefined) for (const { id, target } of cancels) this.#cancel(id, target);
+    // The protocol lets a cancel name a later request of its frame.
+    if (earlyCancels !== undefined) for (const { id, target } of earlyCancels) this.#cancel(id, target);
   }
 
   /** Returns the request for the server; undefined if it was answered here. */
