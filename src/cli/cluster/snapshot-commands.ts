@@ -34,7 +34,7 @@ const writeSummary = async (
   json: boolean,
   statusText: string,
 ): Promise<void> => {
-  const { savedAtMs, ...rest } = summary;
+  const { savedAtMs, series: _series, ...rest } = summary;
   const savedAt = new Date(savedAtMs).toISOString();
   if (json) {
     await writeJson(environment, { file, ...rest, savedAt });

@@ -1,3 +1,4 @@
+import { isObject } from '../../lib/values/index.ts';
 import { asLogIndex, asTerm } from '../raft/index.ts';
 import type { LogIndex, Term } from '../raft/index.ts';
 
@@ -14,6 +15,15 @@ export interface SnapshotFileInfo {
   readonly savedAtMs: number;
   /** How far cluster time was ahead of the servers' clocks; negative if it was behind. Absent if it was about right. */
   readonly timeAheadMs?: number | undefined;
+  /** Only in a scheduled backup, where it stands in for a clock that may be set back. */
+  readonly series?: SeriesPlace | undefined;
+}
+
+interface SeriesPlace {
+  /** Tells the data of the server that has saved the backup from earlier data of that server. */
+  readonly id: number;
+  /** Higher than that of all earlier backups in the series, and not below the time in milliseconds since 1970. */
+  readonly order: number;
 }
 
 /** The same as plain numbers, which the writer checks. */
@@ -30,6 +40,9 @@ export interface SnapshotFileSummary extends SnapshotFileInfo {
   readonly encryptedFor?: readonly string[];
 }
 
+const isSeriesPlace = (value: unknown): value is SeriesPlace =>
+  isObject(value) && Number.isSafeInteger(value['id']) && Number.isSafeInteger(value['order']);
+
 /** Validates parsed metadata. Throws if it is invalid. */
 export const checkedInfo = (value: unknown): SnapshotFileInfo => {
   if (typeof value !== 'object' || value === null) throw new TypeError('not an object');
@@ -42,6 +55,7 @@ export const checkedInfo = (value: unknown): SnapshotFileInfo => {
   };
   const clusterId = fields.get('clusterId');
   if (typeof clusterId !== 'string' || clusterId === '') throw new TypeError('it has no cluster id');
+  const series = fields.get('series');
   return {
     clusterId,
     epoch: number('epoch', 1),
@@ -52,5 +66,6 @@ export const checkedInfo = (value: unknown): SnapshotFileInfo => {
     ...(fields.get('timeAheadMs') !== undefined && {
       timeAheadMs: number('timeAheadMs', Number.MIN_SAFE_INTEGER),
     }),
+    ...(isSeriesPlace(series) && { series }),
   };
 };

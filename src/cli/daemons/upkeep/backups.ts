@@ -22,6 +22,7 @@ const checkEveryMs = 60_000;
 /** A network file system that hangs must not keep the server from starting. */
 const loadMsMax = 2000;
 const leaderWaitMs = 1000;
+const nextNameMs = 1000;
 const pauseMsMin = 10_000;
 /** The first retry waits until the server has released the failed attempt's snapshot. The delay doubles with each further failure. */
 const retryMsFirst = 60_000;
@@ -43,6 +44,8 @@ export class Backups {
   readonly #directory: BackupDirectory;
   readonly #files: BackupFiles;
   #newestAtMs: number | undefined;
+  /** When the successor of the snapshot of `lastAtMs` is due, by a clock that cannot be set. */
+  #due: { readonly lastAtMs: number; readonly monotonicMs: number } | undefined;
   #problem: string | undefined;
   /** The path of the newest backup that is older than this server's data directory. It may hold data that the cluster has since lost. */
   #newestOfEarlierCluster: string | undefined;
@@ -109,7 +112,7 @@ export class Backups {
     while (!signal.aborted) {
       let delayMs: number;
       try {
-        delayMs = await this.#saveIfDue(member, jobs);
+        delayMs = await this.saveIfDue(member, jobs);
         failures = 0;
       } catch (error) {
         if (signal.aborted) return;
@@ -123,20 +126,30 @@ export class Backups {
     }
   }
 
+  /** A clock that is set back postpones no backup. If it hides the last snapshot's age, the next one is due at once. */
+  #untilDueMs(lastAtMs: number | undefined, nowMs: number): number {
+    if (lastAtMs === undefined || lastAtMs > nowMs) return 0;
+    const byClockMs = lastAtMs + this.#settings.everyMs - nowMs;
+    if (this.#due?.lastAtMs !== lastAtMs)
+      this.#due = { lastAtMs, monotonicMs: performance.now() + byClockMs };
+    return Math.min(byClockMs, this.#due.monotonicMs - performance.now());
+  }
+
   /** Updates the status from the directory, and saves a backup if one is due. Returns how long to wait before the next call. */
-  async #saveIfDue(member: RunningServer, jobs: JobThreads): Promise<number> {
+  async saveIfDue(member: RunningServer, jobs: JobThreads): Promise<number> {
     const { everyMs, keep, publicKeys } = this.#settings;
     await this.#directory.prepare();
     const nowMs = Date.now();
-    const newestAtMs = await this.#files.newest(nowMs);
-    this.#newestAtMs = newestAtMs;
-    const earlierBackupsNewestFirst = await this.#files.ofEarlierCluster();
-    this.#newestOfEarlierCluster = earlierBackupsNewestFirst[0];
+    const survey = await this.#files.survey(nowMs);
+    this.#newestAtMs = survey.newestAtMs;
+    this.#newestOfEarlierCluster = survey.newestOfEarlierCluster;
 
-    if (newestAtMs !== undefined && nowMs < newestAtMs + everyMs) {
+    const untilDueMs = this.#untilDueMs(survey.lastAtMs, nowMs);
+    if (untilDueMs > 0) {
       this.#problem = undefined;
-      return Math.min(newestAtMs + everyMs - nowMs, checkEveryMs);
+      return Math.min(untilDueMs, checkEveryMs);
     }
+    if (survey.isNameTaken) return nextNameMs;
     // A server without a leader may be far behind. Its snapshots must not displace good ones, or look recent.
     if (member.status().leader === undefined) return leaderWaitMs;
 
@@ -145,7 +158,14 @@ export class Backups {
     // Also prune before saving, so that lowering `keep` frees a full disk. Errors are left to the second prune below.
     await this.#files.prune(nowMs, keep).catch(() => undefined);
     const { dataDirectory } = this.#server;
-    await jobs.run({ kind: 'backup', file, savedAtMs: nowMs, publicKeys, dataDirectory });
+    await jobs.run({
+      kind: 'backup',
+      file,
+      savedAtMs: nowMs,
+      series: survey.next,
+      publicKeys,
+      dataDirectory,
+    });
     // Whole seconds, as in the file's name.
     this.#newestAtMs = nowMs - (nowMs % 1000);
     this.#problem = undefined;

@@ -5,11 +5,13 @@ import { hasErrorCode } from '../../../protocol/index.ts';
 import { SnapshotFileWriter, verifySnapshotFile } from '../../../store/index.ts';
 import { amountOfBytes } from '../../command/output.ts';
 import { publicKeysProblem } from '../../cluster/snapshot-keys.ts';
+import type { SeriesPlace } from './backup-files.ts';
 import type { InProcessClient } from './port-client.ts';
 
 export interface BackupJob {
   readonly file: string;
   readonly savedAtMs: number;
+  readonly series: SeriesPlace;
   readonly publicKeys: readonly string[];
   readonly dataDirectory: string;
 }
@@ -31,7 +33,7 @@ const requireFreeSpace = async (directory: string, savedBytes: number): Promise<
 type Client = Pick<InProcessClient, 'ask'>;
 
 const trySaving = async (client: Client, job: BackupJob): Promise<void> => {
-  const { file, savedAtMs, publicKeys, dataDirectory } = job;
+  const { file, savedAtMs, series, publicKeys, dataDirectory } = job;
   const problem = await publicKeysProblem(publicKeys, 'backup.to_keys');
   if (problem !== undefined) throw new Error(problem);
   const directory = dirname(file);
@@ -41,7 +43,7 @@ const trySaving = async (client: Client, job: BackupJob): Promise<void> => {
   // A snapshot is read in numbered parts. Reading part 0 opens it, and returns the id (`snapshot`) for the later reads.
   let { part } = await client.ask({ kind: 'snapshot_read', part: 0 }, 'snapshot_part');
   const { snapshot, clusterId, epoch, revision, index, term, timeAheadMs } = part;
-  const info = { clusterId, epoch, revision, index, term, timeAheadMs, savedAtMs };
+  const info = { clusterId, epoch, revision, index, term, timeAheadMs, savedAtMs, series };
   const writer = await SnapshotFileWriter.create(file, info, publicKeys);
   try {
     let savedBytes = 0;
