@@ -27,7 +27,7 @@ const controlReserve = 32;
 /** While the window is limited, this many of the answers that a server remembers are reserved for urgent writes. */
 const urgentReserve = 512;
 /**
- * While the window is limited, a frame ends after this many bytes of writes. A server reads a frame only when all of it has arrived, so a
+ * While the window is limited, a frame has this many bytes of writes at most, or else only one. A server reads a frame only when all of it has arrived, so a
  * long one would delay the renewal at its start, and its answers would make the link look fast.
  */
 const pacedFrameBytes = 16 * 1024;
@@ -274,7 +274,8 @@ export class Outbox {
         if (this.probes.holds(pending)) return bytesLeft;
         const mayWait = !pending.isUrgent && queue !== this.#resentWrites;
         if (mayWait && (this.window.isFull || this.barriers.holds(pending))) return bytesLeft;
-        if (mayWait && this.window.isLimited && bytes - bytesLeft >= pacedFrameBytes) return bytesLeft;
+        const isFrameFull = requests.length > 0 && bytes - bytesLeft + pending.bytes > pacedFrameBytes;
+        if (mayWait && this.window.isLimited && isFrameFull) return bytesLeft;
         const hasSequence = this.#tryAssignSequence(pending);
         if (!hasSequence) return bytesLeft;
       }

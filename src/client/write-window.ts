@@ -5,10 +5,17 @@
  * The window is what the servers answer within the shortest `delayMs`, at the rate that was last measured. For example, with a delay of
  * 1.25 s it is 1.25 MB on a link of 1 MB/s. To keep the link busy, it always covers more than a round trip. For a program that blocks its
  * event loop, and so reads answers late, a round trip lasts as long as that pause.
+ *
+ * The round trip must not include the time behind the client's own writes, or each larger window would justify a still larger one. So an
+ * answer gives two bounds: the round trip is at most the time since the write was sent, and at least the part of that time in which no
+ * earlier write was left to answer. If the latency rises, the window shrinks to its minimum. The link is then left to run empty once, so
+ * that the next write shows a whole round trip.
  */
 import type { ClientEnvironment, TimerHandle } from './base/index.ts';
 
 const windowBytesMin = 32 * 1024;
+/** Even if their time on the link is mistaken for latency, that justifies no more than the smallest window. */
+const fewBytes = windowBytesMin / 2;
 /** A server reads no more from one connection at once. */
 const windowBytesMax = 8 * 1024 * 1024;
 /** How far a measurement is extrapolated. Buffers can make a short burst look faster than the link is. */
@@ -30,9 +37,13 @@ interface Mark {
 
 interface Flight {
   readonly bytes: number;
+  /** What was unanswered when it was sent. */
+  readonly bytesAhead: number;
   readonly sentAtMs: number;
   /** The mark when it was sent. The rate is measured from there. */
   readonly since: Mark;
+  /** The window when it was sent. */
+  readonly windowBytes: number;
 }
 
 /** A time in which this process read no answers. */
@@ -52,7 +63,9 @@ export class WriteWindow {
   #unansweredBytes = 0;
   #mark: Mark = { answeredBytes: 0, sentAtMs: 0, answeredAtMs: 0 };
   #windowBytes = windowBytesMin;
-  /** The shortest on this link. */
+  /** The id of a write that must be answered before more are sent. */
+  #awaitedId = 0;
+  /** Stays within the bounds that the latest answer has given. */
   #roundTripMs = Infinity;
   /** Runs while writes are tracked. A longer gap between its ticks is a pause. */
   #ticker: TimerHandle;
@@ -69,7 +82,9 @@ export class WriteWindow {
 
   /** The last write may exceed the window. Otherwise a large one could never be sent. */
   get isFull(): boolean {
-    return this.isLimited && this.#unansweredBytes >= this.#windowBytes;
+    return (
+      this.isLimited && (this.#unansweredBytes >= this.#windowBytes || this.#flights.has(this.#awaitedId))
+    );
   }
 
   /** Returns the function that lifts this limit, to be called once. */
@@ -90,7 +105,13 @@ export class WriteWindow {
       this.#mark = { answeredBytes: 0, sentAtMs: nowMs, answeredAtMs: nowMs };
       this.#tick();
     }
-    this.#flights.set(id, { bytes, sentAtMs: nowMs, since: this.#mark });
+    this.#flights.set(id, {
+      bytes,
+      bytesAhead: this.#unansweredBytes,
+      sentAtMs: nowMs,
+      since: this.#mark,
+      windowBytes: this.#windowBytes,
+    });
     this.#unansweredBytes += bytes;
   }
 
@@ -104,16 +125,23 @@ export class WriteWindow {
     this.#flights.delete(id);
     this.#unansweredBytes -= bytes;
     if (this.#flights.size === 0) this.#stopTicking();
+    this.#boundRoundTrip(flight, answeredAtMs);
     this.#mark = { answeredBytes, sentAtMs, answeredAtMs };
-    this.#roundTripMs = Math.min(this.#roundTripMs, answeredAtMs - sentAtMs);
     const pause = answeredAtMs < this.#pause.endMs + pauseMsMin ? this.#pause : undefined;
     const roundTripMs = Math.max(this.#roundTripMs, pause?.lengthMs ?? 0);
     const allowedMs = Math.max(Math.min(...this.#delays.keys()), roundTripsMin * roundTripMs);
     // Answers come in bursts. So the rate is that of the answers or of the sending, whichever is lower.
     const elapsedMs = Math.max(answeredAtMs - since.answeredAtMs, sentAtMs - since.sentAtMs);
     const growth = allowedMs < growthMax * elapsedMs ? allowedMs / elapsedMs : growthMax;
-    const wantedBytes = Math.max((answeredBytes - since.answeredBytes) * growth, pause?.windowBytes ?? 0);
+    // A window must shrink although its last write has exceeded it.
+    const measuredBytes = Math.min(
+      answeredBytes - since.answeredBytes,
+      growth < 1 ? flight.windowBytes : Infinity,
+    );
+    const wantedBytes = Math.max(measuredBytes * growth, pause?.windowBytes ?? 0);
     if (pause !== undefined) pause.windowBytes = wantedBytes;
+    const hasCollapsed = growth < 1 && wantedBytes <= windowBytesMin && this.#windowBytes > windowBytesMin;
+    if (hasCollapsed) this.#awaitedId = [...this.#flights.keys()].at(-1) ?? 0;
     this.#windowBytes = Math.max(windowBytesMin, Math.min(wantedBytes, windowBytesMax));
   }
 
@@ -124,6 +152,14 @@ export class WriteWindow {
     this.#windowBytes = windowBytesMin;
     this.#roundTripMs = Infinity;
     this.#stopTicking();
+  }
+
+  #boundRoundTrip({ bytes, bytesAhead, sentAtMs }: Flight, answeredAtMs: number): void {
+    // A large write's time may be that of its bytes. And a large window would not shrink again after a single stall.
+    const isTelling = bytes <= fewBytes && this.#windowBytes === windowBytesMin;
+    const firstInLineAtMs = bytesAhead + bytes <= fewBytes ? sentAtMs : this.#mark.answeredAtMs;
+    const atLeastMs = isTelling ? answeredAtMs - Math.max(sentAtMs, firstInLineAtMs, this.#pause.endMs) : 0;
+    this.#roundTripMs = Math.min(Math.max(this.#roundTripMs, atLeastMs), answeredAtMs - sentAtMs);
   }
 
   #noticePause(nowMs: number): void {

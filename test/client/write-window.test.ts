@@ -93,3 +93,75 @@ test.each([300, 2000, 3000])(
     expect(count * msPerWrite).toBeGreaterThan(0.9 * rounds * pauseMs);
   },
 );
+
+/** Keeps the window full on a link of this speed for five minutes, with a renewal every two seconds. Reports on the last minute. */
+async function saturate(
+  bytesPerMs: number,
+  bytes: number,
+  latencyAt: (elapsedMs: number) => number,
+  stallMs = 0,
+) {
+  const { world, window, send } = paced();
+  const flights: { id: number; bytes: number; sentAtMs: number; doneAtMs: number }[] = [];
+  const last = { bytes: 0, waitMs: 0 };
+  let freeAtMs = 0;
+  for (let nowMs = 0; nowMs < 300_000; nowMs += 20) {
+    const transmit = (size: number): void => {
+      freeAtMs = Math.max(freeAtMs, nowMs) + size / bytesPerMs;
+      flights.push({ id: send(size), bytes: size, sentAtMs: nowMs, doneAtMs: freeAtMs + latencyAt(nowMs) });
+    };
+    if (nowMs < 200_000 && nowMs % 20_000 === 18_500) {
+      for (const flight of flights) flight.doneAtMs += stallMs;
+      freeAtMs += stallMs;
+    }
+    while ((flights[0]?.doneAtMs ?? Infinity) <= nowMs) {
+      const flight = flights.shift() ?? expect.unreachable();
+      window.answered(flight.id);
+      if (nowMs < 240_000) continue;
+      last.bytes += flight.bytes;
+      last.waitMs = Math.max(last.waitMs, nowMs - flight.sentAtMs);
+    }
+    if (nowMs % 2000 === 0) transmit(100);
+    while (!window.isFull) transmit(bytes);
+    await world.advance(20);
+  }
+  return { busyShare: last.bytes / bytesPerMs / 60_000, waitMs: last.waitMs };
+}
+
+test.each([
+  ['at once', 2000, (elapsedMs: number) => (elapsedMs < 10_000 ? 20 : 1500)],
+  ['at once', 30_000, (elapsedMs: number) => (elapsedMs < 10_000 ? 20 : 1500)],
+  ['gradually', 2000, (elapsedMs: number) => Math.min(20 + elapsedMs / 40, 1500)],
+])(
+  'a busy link stays in use if its latency rises %s, with writes of %d bytes',
+  async (_, bytes, latencyAt) => {
+    const { busyShare, waitMs } = await saturate(300, bytes, latencyAt);
+    expect(busyShare).toBeGreaterThan(0.6);
+    expect(waitMs).toBeLessThan(2.3 * 1500);
+  },
+);
+
+test.each([
+  ['its own queue', 100, 10_000, 0, 1300],
+  ['a link on which the smallest window takes too long', 20, 2000, 0, 1900],
+  ['large writes', 40, 100_000, 0, 2700],
+  ['earlier stalls', 100, 10_000, 2000, 1300],
+])('the window does not mistake %s for latency', async (_, bytesPerMs, bytes, stallMs, waitMsMax) => {
+  const { busyShare, waitMs } = await saturate(bytesPerMs, bytes, () => 20, stallMs);
+  expect(busyShare).toBeGreaterThan(0.9);
+  expect(waitMs).toBeLessThan(waitMsMax);
+});
+
+test('renewals show a higher latency even if several are always on their way', async () => {
+  const { send, fill, answer } = paced();
+  await answer(10, [send(100)]);
+  const renewals: number[] = [];
+  for (let count = 0; count < 20; count += 1) {
+    renewals.push(send(100));
+    await answer(200, renewals.splice(0, renewals.length - 9));
+  }
+  const first = fill();
+  for (const id of renewals) await answer(200, [id]);
+  await answer(200, first);
+  expect(fill().length).toBeGreaterThan(first.length);
+});
