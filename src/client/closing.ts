@@ -28,6 +28,12 @@ export class Closing {
     this.#parts = parts;
   }
 
+  /** Whether `close` is still waiting for unsettled requests. */
+  get isWaiting(): boolean {
+    const { connection, pending } = this.#parts;
+    return this.#resolvers.length > 0 && pending.size > 0 && connection.state.kind !== 'closed';
+  }
+
   start(graceMs: number): Promise<void> {
     const { environment, timers, connection } = this.#parts;
     if (connection.state.kind === 'closed') return Promise.resolve();

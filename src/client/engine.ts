@@ -190,6 +190,12 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     };
   }
 
+  /** Whether any of the program's writes is unanswered. */
+  get isWriting(): boolean {
+    for (const { content, isUrgent } of this.#pending) if (content.kind === 'write' && !isUrgent) return true;
+    return false;
+  }
+
   get session(): Pick<Session, 'id' | 'reserve'> {
     return this.#session;
   }
@@ -207,7 +213,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
         'this session accepts only named writes: set the option `name`',
       );
     const bytes = contentBytes(content);
-    this.#checkOpen(options.signal);
+    this.#checkOpen(options.signal, options.isUrgent);
     checkRoom(content, bytes, options.isUrgent === true ? 0 : this.#pending.size);
     const pending = new PendingRequest(content, bytes, options, this.#environment.now(), this, convert);
     pending.barriersBefore = this.#outbox.barriers.count;
@@ -376,8 +382,10 @@ export class Engine implements PendingOwner, SubscriptionOwner {
 
   // ---- sending
 
-  #checkOpen(signal: AbortSignal | undefined): void {
-    if (this.#finalError !== undefined) throw this.#finalError;
+  #checkOpen(signal: AbortSignal | undefined, isUrgent = false): void {
+    // While `close` waits for the writes that were made under a lock, that lock is still renewed.
+    const isAllowed = isUrgent && this.#closing.isWaiting;
+    if (this.#finalError !== undefined && !isAllowed) throw this.#finalError;
     if (signal?.aborted === true)
       throw new CancelledError('the signal was already aborted', /* mayHaveHappened */ false, signal.reason);
   }

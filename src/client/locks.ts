@@ -37,7 +37,7 @@ export interface Lock extends AsyncDisposable {
   readonly signal: AbortSignal;
   /** The fencing number, which is higher than that of every earlier holder. */
   readonly generation: number;
-  /** Aborts `signal`, and lets the next caller win. Never rejects. */
+  /** Aborts `signal`, and lets the next caller win once the client's earlier writes have taken effect. Never rejects. */
   readonly release: () => Promise<void>;
 }
 
@@ -55,6 +55,7 @@ const attemptTimeoutMs = 10_000;
 
 const kind: KeyKind = {
   needs: 'a lock needs the verbs subscribe, resolve, touch and delete',
+  guardsWrites: true,
   // Not the revision, because the holder changes that when it fences a write with `touch`.
   ifOwn: ({ generation }) => ({ ifGeneration: generation }),
 };
@@ -215,7 +216,7 @@ export class Locks {
     if (!held.signal.aborted) trust(won);
     held.signal.addEventListener('abort', () => timers.clear(expiry));
     // After a slow spell, the client would wait for a dead server for longer than the TTL.
-    parts.engine.limitPatience(ttlMs * patienceShare, held.signal);
+    parts.engine.limitPatience(ttlMs * patienceShare, held.stopped);
     // `touch` fails if the key has expired. The value is compared too, because a cold backup uses generations again.
     held.renew(won, [toTouch(key, ttlMs, { ifGeneration: generation }), value], (outcome) => {
       if (isLost()) return;

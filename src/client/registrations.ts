@@ -30,6 +30,7 @@ const badRenewalsMax = 3;
 
 const kind: KeyKind = {
   needs: 'a registration needs the verbs resolve and delete',
+  guardsWrites: false,
   // A successor with an equal value has the same generation.
   ifOwn: ({ revision }) => ({ ifRevision: revision }),
 };

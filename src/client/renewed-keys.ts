@@ -1,6 +1,6 @@
 /** What locks and registrations share: a value with a TTL that the client renews, and deletes when it is released or the client is closed. */
 import { withAnySignal } from '../lib/signals/index.ts';
-import { hasErrorCode } from '../protocol/index.ts';
+import { hasErrorCode, timerMsMax } from '../protocol/index.ts';
 import type { FuturestoreError, Operation, OperationResult } from '../protocol/index.ts';
 import { toOperationResult } from './answers.ts';
 import {
@@ -38,6 +38,8 @@ interface Parts {
 export interface KeyKind {
   /** Follows a denial, which names only the first verb that is missing. */
   readonly needs: string;
+  /** Whether the key must last until the writes that were made before its release have taken effect. */
+  readonly guardsWrites: boolean;
   /** The preconditions under which the key still has the value of this write. */
   ifOwn(written: OperationResult): Resolve['preconditions'];
 }
@@ -165,7 +167,7 @@ export class RenewedKeys {
   /** Call it before the engine closes, which then waits for the deletes like for any request. */
   close(reason: FuturestoreError): void {
     this.#closed.abort(reason);
-    for (const key of this.keys) void key.end(reason);
+    for (const key of this.keys) void key.release(reason);
   }
 }
 
@@ -175,6 +177,9 @@ export class RenewedKey {
   readonly #value: Resolve;
   readonly #ttlMs: number;
   readonly #ended = new AbortController();
+  readonly #stopped = new AbortController();
+  /** Runs while a release waits behind other writes. Each renewal postpones it. */
+  readonly #giveUp = new CallbackTimer(() => this.#stop());
   #renewal: CallbackTimer | undefined;
   /** Aborted when the renewals that `renew` has started must stop. */
   #renewing: AbortController | undefined;
@@ -189,12 +194,17 @@ export class RenewedKey {
     this.#value = value;
     this.#ttlMs = ttlMs;
     owner.keys.add(this);
-    this.signal.addEventListener('abort', owner.pace(ttlMs));
+    this.stopped.addEventListener('abort', owner.pace(ttlMs));
   }
 
-  /** Aborted by `end`. */
+  /** Aborted by `end` and `release`. */
   get signal(): AbortSignal {
     return this.#ended.signal;
+  }
+
+  /** Aborted when the key is no longer renewed, which can be later than `signal`. */
+  get stopped(): AbortSignal {
+    return this.#stopped.signal;
   }
 
   async write(operations: readonly Operation[], options: RequestOptions): Promise<Written> {
@@ -204,6 +214,7 @@ export class RenewedKey {
     try {
       const result = await sender.write(operations, toOperationResult, options, /* isUrgent */ true);
       this.#ifOwn = this.#kind.ifOwn(result);
+      if (isScheduled(this.#giveUp)) this.#owner.timers.set(this.#giveUp, sentMs + this.#ttlMs);
       return { ...result, sentMs };
     } catch (error) {
       if (!mayHaveHappened(error)) this.#ifOwn = before;
@@ -211,7 +222,7 @@ export class RenewedKey {
     }
   }
 
-  /** Repeats a write until `end` or `stopRenewing`, one at a time, and passes on each outcome. */
+  /** Repeats a write until `stopped` or `stopRenewing`, one at a time, and passes on each outcome. */
   renew(
     first: Pick<Written, 'sentMs'>,
     operations: readonly Operation[],
@@ -255,33 +266,62 @@ export class RenewedKey {
 
   /** Aborts the signal, and only then deletes the value. Never rejects, because the TTL ends the value anyway. */
   end(reason: unknown): Promise<void> {
-    this.stopRenewing();
-    this.#ended.abort(reason);
-    this.#owner.keys.delete(this);
+    this.#stop();
+    this.#abort(reason);
     // A listener of the signal may have called this method.
-    return (this.#deleted ??= this.#delete());
+    const timeoutMs = Math.min(this.#owner.parts.timeoutMs ?? Infinity, this.#ttlMs);
+    return (this.#deleted ??= this.#delete({ timeoutMs }));
   }
 
-  release(): Promise<void> {
-    return this.end(new CancelledError(`${this.#value.key} was released`, false, undefined));
+  /** Like `end`, for a key that is not lost. If it guards writes that are still unanswered, it is renewed until it is deleted. */
+  release(
+    reason: unknown = new CancelledError(`${this.#value.key} was released`, false, undefined),
+  ): Promise<void> {
+    // The signal's listeners may still write.
+    this.#abort(reason);
+    if (this.#deleted !== undefined) return this.#deleted;
+    const isRenewed = this.#renewing?.signal.aborted === false;
+    const mustLast = isRenewed && this.#kind.guardsWrites && this.#owner.parts.engine.isWriting;
+    return mustLast ? (this.#deleted = this.#deleteAfterWrites()) : this.end(reason);
   }
 
   /** Ends without deleting the value, because another registration of this client keeps the key. */
   giveWay(): void {
     this.#deleted ??= Promise.resolve();
+    this.#stop();
     void this.release();
   }
 
+  #abort(reason: unknown): void {
+    this.#ended.abort(reason);
+    this.#owner.keys.delete(this);
+  }
+
+  #stop(): void {
+    this.stopRenewing();
+    this.#owner.timers.clear(this.#giveUp);
+    this.#stopped.abort();
+  }
+
+  /** The delete waits for as long as renewals succeed. The client's default timeout ends only the caller's wait. */
+  #deleteAfterWrites(): Promise<void> {
+    const { environment, timeoutMs = Infinity } = this.#owner.parts;
+    const nowMs = environment.now();
+    this.#owner.timers.set(this.#giveUp, nowMs + this.#ttlMs);
+    void this.#delete({ signal: this.stopped, timeoutMs: timerMsMax }).then(() => this.#stop());
+    return this.#owner.until(nowMs + timeoutMs, [this.stopped], anyAborted);
+  }
+
   /** Not urgent, so that the writes that were made under a lock take effect first. */
-  async #delete(): Promise<void> {
+  async #delete(options: RequestOptions): Promise<void> {
     const [{ key }, preconditions] = [this.#value, this.#ifOwn];
     if (preconditions === undefined || this.#owner.hasFailed) return;
-    const { sender, timeoutMs, logger } = this.#owner.parts;
-    const options = { timeoutMs: Math.min(timeoutMs ?? Infinity, this.#ttlMs) };
+    const { sender, logger } = this.#owner.parts;
     try {
       await sender.write([{ ...this.#value, preconditions }, toDelete(key)], () => undefined, options);
     } catch (error) {
-      const isExpected = isReplaced(error) || isUnanswered(error) || hasErrorCode(error, 'CONNECTION_CLOSED');
+      const isEnded = hasErrorCode(error, 'CONNECTION_CLOSED') || hasErrorCode(error, 'CANCELLED');
+      const isExpected = isReplaced(error) || isUnanswered(error) || isEnded;
       if (!isExpected) reportBackgroundError(logger, { err: error }, `${key} stays until its TTL ends`);
     }
   }

@@ -1,8 +1,8 @@
 /** The writes of a program that has a lock or a registration, which share its link with the renewals. */
 import { describe, expect, test } from 'vitest';
-import type { Client } from '../../src/client/index.ts';
+import type { Client, Lock } from '../../src/client/index.ts';
 import { limits } from '../../src/protocol/index.ts';
-import { key, staged, ttlMs } from './support/stage.ts';
+import { key, staged, ttlMs, valueOf } from './support/stage.ts';
 import { failed, watch, World as MockWorld, written } from './support/world.ts';
 
 describe('a program’s own writes', () => {
@@ -93,6 +93,79 @@ describe('a program’s own writes', () => {
       expect(await roundTrips()).toBeLessThan(free + 4);
       await lock.release();
       expect(await roundTrips()).toBeLessThan(free + 1);
+    }),
+  );
+
+  // Promise: locks
+  test.each([
+    ['release', (lock: Lock) => lock.release()],
+    ['close', (_: Lock, client: Client) => client.close({ graceMs: 10 * ttlMs })],
+  ])('all take effect before the next holder wins, if they outlast the TTL after %s', (_, end) =>
+    staged(async (stage) => {
+      const { client, agent } = stage.start(1);
+      stage.world.agentNetwork.bytesPerSecond.set(agent, 100_000);
+      const lock = await client.lock(key);
+      const standby = stage.start(2).client;
+      const seen = standby.lock(key).then(() => standby.get('data'));
+      const writes = writeAll(client, 150, 20_000);
+      const ended = end(lock, client);
+      expect(lock.signal.aborted).toBe(true);
+      await stage.sleep(ttlMs);
+      stage.world.agentNetwork.reset((one) => one === agent);
+      await Promise.all([ended, writes]);
+      const { nowMs } = stage.world.time;
+      expect(await seen).toMatchObject({ generation: 150 });
+      expect(stage.world.time.nowMs - nowMs).toBeLessThan(1000);
+    })(),
+  );
+
+  test(
+    'delay a release by one TTL at most if the servers do not answer, and the renewals then end',
+    staged(async (stage) => {
+      const holder = stage.start(1);
+      const lock = await holder.client.lock(key);
+      stage.cutOff(holder);
+      const writes = writeAll(holder.client, 20, 20_000);
+      const released = watch(lock.release());
+      await stage.sleep(ttlMs + 100);
+      expect(released.state).toBe('fulfilled');
+      stage.world.agentNetwork.unblockAll();
+      await writes;
+      await stage.sleep(ttlMs + 100);
+      const { index } = stage.world.state;
+      await stage.sleep(ttlMs);
+      expect([await valueOf(stage.admin), stage.world.state.index]).toEqual([undefined, index]);
+    }),
+  );
+
+  test.each([
+    ['before they start', 10_000, 2 * ttlMs],
+    ['while they are queued', 10_000, 0],
+    ['while large ones are queued', 50_000, 0],
+  ])('reach full speed again if the latency rises %s', (_, bytes, idleMs) =>
+    staged(async (stage) => {
+      const { client } = stage.start(1);
+      const { time, agentNetwork } = stage.world;
+      const lock = await client.lock(key);
+      const latencyMs = 800;
+      agentNetwork.conditions.latencyMs = latencyMs;
+      await stage.sleep(idleMs);
+      const { nowMs } = time;
+      await writeAll(client, 2_000_000 / bytes, bytes);
+      // With the smallest window, they would need 40 or more.
+      expect((time.nowMs - nowMs) / (2 * latencyMs)).toBeLessThan(15);
+      expect(lock.signal.reason).toBeUndefined();
+    })(),
+  );
+
+  test(
+    'do not cost it the lock if each occupies the link for almost a third of the TTL',
+    staged(async (stage) => {
+      const { client, agent } = stage.start(1);
+      stage.world.agentNetwork.bytesPerSecond.set(agent, 20_000);
+      const lock = await client.lock(key);
+      await writeAll(client, 20, 62_000);
+      expect(lock.signal.reason).toBeUndefined();
     }),
   );
 

@@ -32,11 +32,16 @@ class Stage {
     for (const { id } of this.world.machines) this.world.agentNetwork.block(agent, id);
   }
 
-  async deny({ agent }: Program, verb?: string): Promise<void> {
+  deny(program: Program, verb?: string): Promise<void> {
+    return this.restrict(program, verb === undefined ? [] : [{ deny: [verb], on: '**' }]);
+  }
+
+  /** Replaces the rules of an earlier call. */
+  async restrict({ agent }: Program, rules: readonly object[]): Promise<void> {
     const { policies, bindings, realms } = withSnapshots(documentOf(0, []));
     const document = {
       realms,
-      policies: { ...policies, denied: verb === undefined ? [] : [{ deny: [verb], on: '**' }] },
+      policies: { ...policies, denied: rules },
       bindings: [...bindings, { realm: agentRealm, principal: nameOf(agent), policies: ['denied'] }],
     };
     await this.admin.applyPolicies(Buffer.from(JSON.stringify(document)), { force: true });
