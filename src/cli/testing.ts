@@ -2,11 +2,12 @@
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parse, stringify } from 'yaml';
+import { readTextFile } from '../lib/text/index.ts';
 import { connectWithProfile } from '../client/index.ts';
 import { isObject } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
@@ -84,7 +85,7 @@ const writePolicy = (file: string, policy: Partial<PolicyDocument> | string): vo
   const sections: unknown = typeof policy === 'string' ? parse(policy) : policy;
   if (!isObject(sections))
     throw invalid("policy is not a policy document: pass a file's content, not its path");
-  const defaults = parse(readFileSync(file, 'utf8')) as PolicyDocument;
+  const defaults = parse(readTextFile(file)) as PolicyDocument;
   writeFileSync(file, stringify({ ...defaults, ...sections }));
   const { realms, policies, bindings } = compileFileOrThrow(file).document;
   const withAdministrator: PolicyDocument = {

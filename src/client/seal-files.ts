@@ -4,10 +4,9 @@
  * A reader is a node for which a value is sealed (encrypted). Its certificate is checked against a `Trust`: CAs (`authorities`) and their
  * revocation lists (`lists`).
  */
-import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { certificatesIn, issuersOf } from '../lib/certificates/index.ts';
-import { decodeTextFile } from '../lib/text/index.ts';
+import { readTextFile } from '../lib/text/index.ts';
 import { loadProfile, sectionOfProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
 import { Seals } from './sealed/index.ts';
@@ -16,8 +15,7 @@ import type { Trust } from './sealed/index.ts';
 /** Reads a text file. Returns '' if it cannot be read. */
 const readOptionalFile = (path: string): string => {
   try {
-    const bytes = readFileSync(path);
-    return decodeTextFile(bytes) ?? bytes.toString();
+    return readTextFile(path, { isLenient: true });
   } catch {
     return '';
   }

@@ -6,7 +6,7 @@ export const slowFiles: readonly string[] = [
   'cli/{cluster-directory,completion,configuration,dev,documented-commands,exit-codes,host-files}',
   'cli/{json-option,log-output,member-commands,packaging,read-commands}',
   'cli/{read-entries,restored-access,server-files,server-warnings,snapshot-commands,taken-settings}',
-  'cli/{turn-commands,versions}',
+  'cli/{backup-schedule,saved-files,turn-commands,versions}',
   'cli/bolt/setup',
   'cli/runs/{order-commands,plan-graph,program-commands,schedule-commands}',
   'cli/runs/bolt/calls',

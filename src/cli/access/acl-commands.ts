@@ -4,7 +4,7 @@
  * Each server uses its own policy file until policies are applied to the cluster. Until then, the policies' revision is 0.
  */
 import type { Command } from 'commander';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { stringify } from 'yaml';
 import type { AccessState } from '../../protocol/index.ts';
@@ -30,7 +30,7 @@ import {
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { escapeForTerminal } from '../command/output.ts';
-import { readRawPolicyDocument, readServerConfiguration } from '../daemons/server-files.ts';
+import { readRawPolicyDocument, readServerConfiguration, readText } from '../daemons/server-files.ts';
 import { askServer } from './recovery-requests.ts';
 import { upgradedFile } from './policy-file-edits.ts';
 import { check, test } from './acl-decisions.ts';
@@ -210,7 +210,7 @@ const upgradeFile = async (
 ): Promise<void> => {
   const before = readRawPolicyDocument(file);
   const changes = policyChanges(before, upgradedPolicies(before));
-  if (changes.length > 0) writeFileSync(file, upgradedFile(readFileSync(file, 'utf8'), before));
+  if (changes.length > 0) writeFileSync(file, upgradedFile(readText(file, 'the policy'), before));
   const messageIfChanged = `updated ${escapeForTerminal(file)}: restart the servers, or run futurestore acl apply`;
   await reportUpgrade(environment, options, { subject: { file }, changes, messageIfChanged });
 };

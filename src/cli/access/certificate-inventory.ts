@@ -1,10 +1,10 @@
 /** Finds the certificates and revocation lists in directories and files, for `cert list`. */
 import type { Dirent } from 'node:fs';
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { dirname, extname, join, resolve } from 'node:path';
 import { parseAllDocuments, visit } from 'yaml';
 import { alternativeNamesOf } from '../../lib/issuing/index.ts';
-import { decodeTextFile } from '../../lib/text/index.ts';
+import { readTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { CredentialFacts, PemCredential } from '../../lib/certificates/index.ts';
 import { credentialsIn } from '../../lib/certificates/index.ts';
@@ -70,7 +70,7 @@ class Inventory {
   async #scanFile(file: string, isExplicit: boolean): Promise<void> {
     let text: string;
     try {
-      text = decodeTextFile(await readFile(file)) ?? '';
+      text = readTextFile(file, { isLenient: true });
     } catch (error) {
       if (isExplicit) throw unreadable(file, error);
       return;

@@ -4,8 +4,9 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { readTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { certificateFacts, isIssuedBy, RevocationList, validityState } from '../../lib/certificates/index.ts';
 import { renewAuthority, renewLeaf, renewRevocationList } from '../../lib/issuing/index.ts';
@@ -63,19 +64,21 @@ const ownAuthorities = async (directory: string): Promise<OwnAuthority[]> => {
   return authorities;
 };
 
+const textOf = (file: string): string => readTextFile(file, { isLenient: true });
+
 /** Reads the certificate again, since it may just have been renewed. */
 const credentialsOf = async ({ file, keyFile }: OwnAuthority): Promise<Credentials> => {
   if (existsSync(keyFile))
-    return { certificate: await readClusterFile(file), privateKey: await readFile(keyFile, 'utf8') };
+    return { certificate: await readClusterFile(file), privateKey: await readClusterFile(keyFile) };
   throw configurationError(
     `the CA's private key (${keyFile}) is missing: run this command on the machine that has the key`,
   );
 };
 
 /** Undefined if the file is not a readable certificate. */
-const commonNameIn = async (file: string): Promise<string | undefined> => {
+const commonNameIn = (file: string): string | undefined => {
   try {
-    return certificateFacts(await readFile(file, 'utf8')).name;
+    return certificateFacts(textOf(file)).name;
   } catch {
     return undefined;
   }
@@ -96,7 +99,7 @@ const serversIn = async (directory: string): Promise<ServerFiles[]> => {
     const files = (await readdir(folder))
       .filter((file) => file.endsWith('.pem'))
       .map((file) => join(folder, file));
-    const names = await Promise.all(files.map(commonNameIn));
+    const names = files.map(commonNameIn);
     servers.push({
       files: files.filter((_, index) => names[index] !== undefined),
       names: names.filter((name) => name !== undefined),
@@ -171,8 +174,8 @@ interface Renewable {
 }
 
 /** The file's PEM blocks that one of `authorities` has signed. In a certificate chain, only the first certificate is considered. */
-const renewablesIn = async (file: string, authorities: readonly OwnAuthority[]): Promise<Renewable[]> => {
-  const text = await readFile(file, 'utf8');
+const renewablesIn = (file: string, authorities: readonly OwnAuthority[]): Renewable[] => {
+  const text = textOf(file);
   const pem = certificatePattern.exec(text)?.[0];
   if (pem !== undefined) {
     const certificate = new X509Certificate(pem);
@@ -199,7 +202,7 @@ const renewOne = async (renewable: Renewable, request: RenewalRequest): Promise<
   const { nowMs } = request;
   const credentials = await credentialsOf(renewable.authority);
   const replaceWith = async (renewed: string): Promise<void> => {
-    const text = await readFile(file, 'utf8');
+    const text = textOf(file);
     const newText = text.replace(pem, () => renewed);
     return writePublic(file, newText);
   };
@@ -215,10 +218,10 @@ const renewOne = async (renewable: Renewable, request: RenewalRequest): Promise<
       };
     }
     case 'authority': {
-      const before = await readFile(file, 'utf8');
+      const before = textOf(file);
       const certificate = await renewAuthority(credentials, nowMs);
       await replaceWith(certificate);
-      await renewCopies(request.directory, before, await readFile(file, 'utf8'));
+      await renewCopies(request.directory, before, textOf(file));
       return { file, key: undefined, kind, untilMs: expiryOf(certificate) };
     }
     case 'certificate': {
@@ -248,7 +251,7 @@ const renewCopies = async (directory: string, old: string, renewed: string): Pro
   if (!existsSync(agents)) return;
   for (const name of (await readdir(agents)).filter((one) => /\.(ca|pem)$/.test(one))) {
     const file = join(agents, name);
-    const text = await readFile(file, 'utf8');
+    const text = textOf(file);
     if (text.endsWith(old)) await writePublic(file, text.slice(0, -old.length) + renewed);
   }
 };
@@ -274,9 +277,7 @@ export const renewCredentials = async (request: RenewalRequest): Promise<Renewal
   const authorities = await ownAuthorities(directory);
   const filesBySubject = await Promise.all(subjects.map((subject) => filesOfSubject(request, subject)));
   const files = new Set(subjects.length === 0 ? await dueFiles(request) : filesBySubject.flat());
-  const contents = await Promise.all(
-    [...files].map(async (file) => ({ file, renewables: await renewablesIn(file, authorities) })),
-  );
+  const contents = [...files].map((file) => ({ file, renewables: renewablesIn(file, authorities) }));
   const outside = contents.filter((content) => content.renewables.length === 0).map(({ file }) => file);
   const renewables = authoritiesFirst(contents.flatMap((content) => content.renewables));
 

@@ -1,11 +1,12 @@
 /** Edits the text of a policy file for `acl upgrade` and `user`, preserving comments. */
-import { isScalar, isSeq, parseDocument } from 'yaml';
+import { isScalar, isSeq } from 'yaml';
+import { editableYaml } from '../../lib/text/index.ts';
 import { isBindingOf, missingPatterns, roleRules, withRole } from '../../protocol/scopes/index.ts';
 import type { PolicyDocument, Principal, Role } from '../../protocol/scopes/index.ts';
 
 /** Returns `text` with the key patterns that this version needs added to each rule's `on`. `document` is `text`, parsed. */
 export const upgradedFile = (text: string, document: PolicyDocument): string => {
-  const file = parseDocument(text);
+  const file = editableYaml(text);
   for (const [name, rules] of Object.entries(document.policies))
     for (const [index, rule] of rules.entries()) {
       const missing = missingPatterns(rule);
@@ -28,7 +29,7 @@ export const fileWithRole = (
   user: Principal,
   role: Role | undefined,
 ): string => {
-  const file = parseDocument(text);
+  const file = editableYaml(text);
   if (role !== undefined && before.policies[role] === undefined)
     file.setIn(
       ['policies', role],

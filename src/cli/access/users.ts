@@ -1,6 +1,6 @@
 /** Adds and removes users. Each has a single-file profile with a certificate, and a role in the policies. */
 import { existsSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import {
@@ -24,7 +24,7 @@ import { UsageError } from '../command/exit-codes.ts';
 import { escapeForTerminal } from '../command/output.ts';
 import { locateProfile } from '../command/profile-location.ts';
 import { relayProfilePath, profileVariable } from '../command/profile-places.ts';
-import { readRawPolicyDocument, readPolicyDocument } from '../daemons/server-files.ts';
+import { readPolicyDocument, readRawPolicyDocument, readText } from '../daemons/server-files.ts';
 import { puppetCertificate } from './puppet-certificate.ts';
 import { fileWithRole } from './policy-file-edits.ts';
 
@@ -124,7 +124,7 @@ const changeRole = async (
   const filePolicies = readRawPolicyDocument(file);
   const newFileText =
     user.realm in filePolicies.realms
-      ? fileWithRole(await readFile(file, 'utf8'), filePolicies, user, role)
+      ? fileWithRole(readText(file, 'the policy'), filePolicies, user, role)
       : undefined;
   await client.applyPolicies(Buffer.from(canonicalJson(withRole(activePolicies, user, role))), {
     ifRevision: state.revision,

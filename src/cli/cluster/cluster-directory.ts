@@ -5,7 +5,8 @@ import { readdir, stat } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { isMap, parse, parseDocument } from 'yaml';
+import { isMap } from 'yaml';
+import { editableYaml } from '../../lib/text/index.ts';
 import { administratorName, keyProblem } from '../../protocol/scopes/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';
@@ -177,7 +178,7 @@ const prepareProfile = async (
   file: string,
   settings: Parameters<typeof profileText>[0],
 ): Promise<() => Promise<void>> => {
-  const document = parseDocument(existsSync(file) ? await readClusterFile(file) : '');
+  const document = editableYaml(existsSync(file) ? await readClusterFile(file) : '');
   if (document.contents === null) return () => writePublic(file, profileText(settings));
   const [error] = document.errors;
   if (error !== undefined || !isMap(document.contents))
@@ -244,7 +245,11 @@ export const checkName = (name: string): void => {
 /** The endpoints in the administrator's profile. Throws CONFIGURATION_INVALID if there are none. */
 export const readEndpoints = async (directory: string): Promise<string[]> => {
   const profile = adminProfileOf(directory);
-  const content: unknown = parse(await readClusterFile(profile));
+  const document = editableYaml(await readClusterFile(profile));
+  const [error] = document.errors;
+  if (error !== undefined)
+    throw invalid(`${profile} is not a valid profile (line ${error.linePos?.[0].line ?? 1}): correct it`);
+  const content: unknown = document.toJS();
   const endpoints: unknown =
     typeof content === 'object' && content !== null && 'endpoints' in content ? content.endpoints : undefined;
   const texts = Array.isArray(endpoints) ? endpoints.filter((endpoint) => typeof endpoint === 'string') : [];

@@ -1,8 +1,9 @@
 /** Reads and writes the files of a cluster's directory. */
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import process from 'node:process';
+import { EncodingError, readTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Credentials } from '../../lib/issuing/index.ts';
 
@@ -32,8 +33,10 @@ export const makeDirectory = async (path: string): Promise<void> => {
 /** Reads a file that `init` created. Throws CONFIGURATION_INVALID. */
 export const readClusterFile = async (path: string): Promise<string> => {
   try {
-    return await readFile(path, 'utf8');
+    return readTextFile(path);
   } catch (error) {
+    if (error instanceof EncodingError)
+      throw new FuturestoreError('CONFIGURATION_INVALID', `${path} ${error.message}`);
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
       `cannot read ${path}: specify the directory that futurestore init created (with --dir, or with --authorities for a restore)`,

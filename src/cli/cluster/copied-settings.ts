@@ -4,11 +4,12 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { isMap, isScalar, parseDocument } from 'yaml';
 import type { Document, YAMLMap } from 'yaml';
 import type { GenericSchema } from 'valibot';
+import { readText } from '../daemons/server-files.ts';
+import { editableYaml, readTextFile } from '../../lib/text/index.ts';
 import { settingsOf } from '../configuration/schema-walk.ts';
 import { isPerServerSetting, serverSettings } from '../configuration/settings.ts';
 import { serverDirectoryOf } from './cluster-files.ts';
@@ -31,16 +32,16 @@ export const findSettings = async (
     const serverDirectory = serverDirectoryOf(directory, member);
     const file = join(serverDirectory, 'server.yaml');
     if (!existsSync(file)) continue;
-    const document = parseDocument(await readFile(file, 'utf8'));
+    const document = editableYaml(readText(file, 'the configuration'));
     if (document.errors.length === 0 && isMap(document.contents))
-      return { memberId: member, file, document, names: await namesIn(join(serverDirectory, 'server.pem')) };
+      return { memberId: member, file, document, names: namesIn(join(serverDirectory, 'server.pem')) };
   }
   return undefined;
 };
 
-const namesIn = async (certificate: string): Promise<string[]> => {
+const namesIn = (certificate: string): string[] => {
   try {
-    const { subjectAltName = '' } = new X509Certificate(await readFile(certificate));
+    const { subjectAltName = '' } = new X509Certificate(readTextFile(certificate, { isLenient: true }));
     return [...subjectAltName.matchAll(/(?:DNS|IP Address):([^",\s]+)/g)].map(([, name = '']) => name);
   } catch {
     return [];

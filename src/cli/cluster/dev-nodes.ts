@@ -1,17 +1,10 @@
 /** The demo nodes of `futurestore dev --nodes`: their certificates, policy, relay profiles and example plans. */
-import {
-  appendFileSync,
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { appendFileSync, cpSync, existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { isSeq, parseDocument } from 'yaml';
+import { isSeq } from 'yaml';
+import { readText } from '../daemons/server-files.ts';
+import { editableYaml } from '../../lib/text/index.ts';
 import { issueAgentCertificate } from './cluster-directory.ts';
 import { adminProfileOf } from './cluster-files.ts';
 import { shellWord } from '../command/output.ts';
@@ -56,7 +49,7 @@ const namesOf = (count: number): readonly string[] => [
 
 /** Edits the policy file so that these nodes may read the values of demo-db, which the default policy denies. Comments are kept. */
 const allowReadingTheDatabase = (file: string, names: readonly string[]): void => {
-  const document = parseDocument(readFileSync(file, 'utf8'));
+  const document = editableYaml(readText(file, 'the policy'));
   const bindings = document.get('bindings');
   // Leave an invalid file alone: the servers report its problems when they start.
   if (document.errors.length > 0 || !isSeq(bindings)) return;

@@ -1,7 +1,8 @@
 /** `futurestore dev` runs a whole cluster of real server processes on this machine. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
+import { readServerConfiguration } from '../daemons/server-files.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import type { ClusterStatus } from '../../protocol/index.ts';
 import type { InitOptions } from './cluster-directory.ts';
@@ -10,7 +11,6 @@ import { adminProfileOf } from './cluster-files.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';
 import type { HostAndPort } from '../configuration/scalars.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
-import { parseServerConfiguration } from '../configuration/server-configuration.ts';
 import { thisMachine } from './dev-machine.ts';
 import type { Machine, DaemonProcess, OpenedDashboard } from './dev-machine.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
@@ -44,7 +44,7 @@ export const readServers = (directory: string): ServerConfiguration[] => {
     throw new Error(`${directory} has an admin.yaml but no server-N: move it away and run dev again`);
   return names
     .map((name) => join(directory, name, 'server.yaml'))
-    .map((file) => parseServerConfiguration(readFileSync(file, 'utf8'), file))
+    .map((file) => readServerConfiguration(file))
     .sort((a, b) => a.self.id - b.self.id);
 };
 

@@ -8,7 +8,7 @@
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path';
-import { parseDocument } from 'yaml';
+import { editableYaml } from '../../lib/text/index.ts';
 import { loadProfile } from '../../client/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { markerName } from '../daemons/data-marks.ts';
@@ -121,7 +121,7 @@ class SettingsFiles {
     settings: readonly string[],
     placeOf: (file: string) => string,
   ): void {
-    const document = parseDocument(readText(source, 'the file'));
+    const document = editableYaml(readText(source, 'the file'));
     let hasInlineKey = false;
     for (const setting of settings.map((name) => name.split('.'))) {
       const value = document.getIn(setting);

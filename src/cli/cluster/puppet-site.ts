@@ -1,7 +1,7 @@
 /** A cluster whose servers the Puppet module has set up. Its members are changed in Hiera, not with files. */
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
+import { readTextFile } from '../../lib/text/index.ts';
 import type { Member } from '../../protocol/index.ts';
 import type { CommandClient } from '../command/environment.ts';
 import { relayProfilePath } from '../command/profile-places.ts';
@@ -25,7 +25,7 @@ const defaultClusterId = createHash('sha256').update('futurestore futurestore').
 
 /** How the servers were set up, judging by a profile. Only a profile that Puppet has written shows this. */
 const readServerSetup = (profile: string): 'with_puppet' | 'without_puppet' | 'unknown' => {
-  const text = readFileSync(profile, 'utf8');
+  const text = readTextFile(profile);
   if (!isWrittenByPuppet(text)) return 'unknown';
   // The module writes this line if `futurestore::ca` is set in Hiera, which means that Puppet manages only the relays.
   return /^ca: servers\.pem$/m.test(text) ? 'without_puppet' : 'with_puppet';

@@ -1,8 +1,9 @@
 /** Creates a cluster whose servers start with the data of a snapshot. */
 import { existsSync, statSync } from 'node:fs';
-import { cp, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { cp, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import process from 'node:process';
+import { readText } from '../daemons/server-files.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { restoreSnapshotFile } from '../../store/index.ts';
 import type { Restored, RestoredFutures, RestoreOptions } from '../../store/index.ts';
@@ -149,8 +150,8 @@ export const restoreCluster = async (
     // Give each server the snapshot's data. The result is the same for all of them.
     const ids = Array.from({ length: servers }, (_, index) => index + 1);
     const credentials = {
-      authority: await readFile(join(temporary, 'ca', 'agents.pem'), 'utf8'),
-      administrator: await readFile(join(temporary, 'admin.pem'), 'utf8'),
+      authority: readText(join(temporary, 'ca', 'agents.pem'), 'the CA'),
+      administrator: readText(join(temporary, 'admin.pem'), 'the certificate'),
     };
     const changes = new SnapshotChanges({ clusterId, ...credentials }, { keepRunning, keepNumbers });
     let restored: Restored | undefined;

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { parseDocument } from 'yaml';
+import { editableYaml } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { issueLeaf } from '../../lib/issuing/index.ts';
 import type { Credentials } from '../../lib/issuing/index.ts';
@@ -124,7 +124,7 @@ export const updateAdminEndpoints = async (
 ): Promise<void> => {
   const profile = adminProfileOf(directory);
   if (!existsSync(profile)) return;
-  const document = parseDocument(await readClusterFile(profile));
+  const document = editableYaml(await readClusterFile(profile));
   if (document.errors.length > 0 || !document.has('endpoints')) return;
   document.set('endpoints', document.createNode([...endpoints]));
   await writePublic(profile, String(document));
@@ -134,7 +134,7 @@ export const updateAdminEndpoints = async (
 export const removeAdminEndpoint = async (profile: string, endpoint: string): Promise<void> => {
   const directory = dirname(profile);
   if (profile !== adminProfileOf(directory) || !existsSync(join(directory, 'ca', 'servers.pem'))) return;
-  const document = parseDocument(await readClusterFile(profile));
+  const document = editableYaml(await readClusterFile(profile));
   if (document.errors.length > 0) return;
   const { endpoints } = (document.toJS() ?? {}) as { readonly endpoints?: unknown };
   if (!Array.isArray(endpoints)) return;

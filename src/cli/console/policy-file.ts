@@ -1,16 +1,17 @@
 /** Adds the console's realm and roles to a policy file, and keeps its comments. */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { isSeq, parseDocument } from 'yaml';
+import { writeFileSync } from 'node:fs';
+import { isSeq } from 'yaml';
+import { editableYaml } from '../../lib/text/index.ts';
 import { withConsole, type ConsoleSettings } from '../../console/index.ts';
 import { canonicalJson } from '../../protocol/scopes/index.ts';
-import { readRawPolicyDocument } from '../daemons/server-files.ts';
+import { readRawPolicyDocument, readText } from '../daemons/server-files.ts';
 
 export const addConsoleToFile = (path: string, settings: ConsoleSettings): void => {
   const before = readRawPolicyDocument(path);
   // `after` shares the policies and bindings that it keeps with `before`, so they can be compared by identity below.
   const after = withConsole(before, settings);
   if (canonicalJson(before) === canonicalJson(after)) return;
-  const file = parseDocument(readFileSync(path, 'utf8'));
+  const file = editableYaml(readText(path, 'the policy'));
   const oneLineNode = (value: object): unknown =>
     file.createNode(value, { flow: true, aliasDuplicateObjects: false });
   file.setIn(['realms', 'console'], file.createNode(after.realms['console']));

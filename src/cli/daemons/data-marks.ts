@@ -10,9 +10,10 @@
  * as under systemd, it relies on the markers in the state directories (`StateDirectory=` in the unit) and next to the data
  * directory.
  */
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import process from 'node:process';
+import { readTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 
@@ -82,7 +83,7 @@ const belongsToAnotherServer = (directory: string, ownFile: string): boolean => 
   const place = dirname(directory);
   const others = readdirSync(place).filter((name) => /\.ya?ml$/.test(name) && join(place, name) !== ownFile);
   return others.some((name) => {
-    const data = dataSettingLine.exec(readFileSync(join(place, name), 'utf8'))?.[1];
+    const data = dataSettingLine.exec(readTextFile(join(place, name), { isLenient: true }))?.[1];
     return data !== undefined && resolve(place, data) === directory;
   });
 };

@@ -4,7 +4,6 @@
  * - `QuestionService` repeats the PuppetDB queries that catalogs were compiled with, so that nodes rerun when an answer changes.
  * - `serveQueueChecks` confirms, for waits for reruns, that PuppetDB has stored what it was sent.
  */
-import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectWithProfile } from '../../client/index.ts';
 import {
@@ -22,7 +21,7 @@ import { rememberedServers } from '../command/servers-directory.ts';
 import { packageVersion } from '../package-version.ts';
 import { RestartOnRewind } from './restart-on-rewind.ts';
 import { notifySystemd } from './systemd-notify.ts';
-import { decodeTextFile } from '../../lib/text/index.ts';
+import { readTextFile } from '../../lib/text/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 
@@ -47,7 +46,7 @@ const answerBytesMax = 128 * 1024 * 1024;
 
 const readSecret = (file: string): QuestionSecret => {
   try {
-    const secret = decodeTextFile(readFileSync(file))?.trim() ?? '';
+    const secret = readTextFile(file).trim();
     if (secret.length < secretLengthMin)
       throw new Error(`it must be text with at least ${secretLengthMin} characters`);
     return new QuestionSecret(secret);

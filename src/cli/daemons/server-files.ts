@@ -7,7 +7,7 @@ import { errorMessage } from '../../lib/values/index.ts';
 import { parsePolicyFile } from '../../store/index.ts';
 import type { PemKind } from '../../lib/certificates/index.ts';
 import { credentialsIn, readPem } from '../../lib/certificates/index.ts';
-import { decodeTextFile, encodingProblem, parseYaml } from '../../lib/text/index.ts';
+import { EncodingError, parseYaml, readTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Policies, PolicyDocument, RealmDocument } from '../../protocol/scopes/index.ts';
 import { compilePolicies, PolicyError, problemsText } from '../../protocol/scopes/index.ts';
@@ -35,10 +35,12 @@ export const readBytes = (file: string, what: string): Uint8Array => {
 };
 
 export const readText = (file: string, what: string): string => {
-  const bytes = readBytes(file, what);
-  const text = decodeTextFile(bytes);
-  if (text === undefined) throw invalid(`${what} ${file} ${encodingProblem(bytes)}`);
-  return text;
+  try {
+    return readTextFile(file);
+  } catch (error) {
+    if (error instanceof EncodingError) throw invalid(`${what} ${file} ${error.message}`);
+    throw invalid(`cannot read ${what} ${file}: ${systemText(error)}`, error);
+  }
 };
 
 /** The PEM blocks of this kind. `what`: such as 'the private key'. Throws CONFIGURATION_INVALID. */

@@ -1,10 +1,11 @@
 /** Finds the values that a plan's catalogs await and publish, by reading catalog files or by compiling with the local Puppet. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { readTextFile } from '../../lib/text/index.ts';
 import { addCatalog } from '../../orchestration/operations/index.ts';
 import type { KnownCatalogs } from '../../orchestration/operations/index.ts';
 import { isLoop, readCatalog, sharedNameOf } from '../../orchestration/plans/index.ts';
@@ -45,7 +46,7 @@ const fromFiles = async (
   if (work.kind === 'apply' || work.kind === 'agent') files.push(join(directory, `${node}.json`));
   for (const file of files) {
     try {
-      return await readValues(catalogIn(await readFile(file, 'utf8')), file);
+      return await readValues(catalogIn(readTextFile(file, { isLenient: true })), file);
     } catch (error) {
       if (!isMissing(error)) throw error;
     }

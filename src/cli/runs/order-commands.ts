@@ -1,7 +1,7 @@
 /** The commands `run`, `rerun`, `restart`, `reboot`, `update` and `cancel`: ad hoc work on nodes, without a plan file. */
-import { readFile } from 'node:fs/promises';
 import { basename, extname, resolve } from 'node:path';
 import type { Command } from 'commander';
+import { readTextFile } from '../../lib/text/index.ts';
 import {
   cancelOrders,
   cancelRun,
@@ -139,7 +139,7 @@ const agentOrClassWork = (environment: CommandEnvironment, options: RunOptions):
 
 const readText = async (file: string, workingDirectory: string): Promise<string> => {
   try {
-    return await readFile(resolve(workingDirectory, file), 'utf8');
+    return readTextFile(resolve(workingDirectory, file), { isLenient: true });
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
     throw new UsageError(`the file ${file} cannot be read (${code})`);

@@ -1,13 +1,12 @@
 /** `plan show`: lists the plans that can be run by name, and prints their files. */
-import { readFileSync } from 'node:fs';
-import { parseYaml, YamlError } from '../../lib/text/index.ts';
+import { parseYaml, readTextFile, YamlError } from '../../lib/text/index.ts';
 import { namedPlans, planDirectory } from '../../orchestration/operations/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
 
 const descriptionIn = (file: string): string => {
   try {
-    const { data } = parseYaml(readFileSync(file, 'utf8'));
+    const { data } = parseYaml(readTextFile(file, { isLenient: true }));
     const isMap = typeof data === 'object' && data !== null;
     return isMap && 'description' in data && typeof data.description === 'string' ? data.description : '';
   } catch (error) {

@@ -48,6 +48,9 @@ const cleanYaml = (text: string): string => {
   return `${leadingSpace}\n${body}\n`;
 };
 
+/** For a command that copies or edits a file, and keeps its comments. It accepts whatever `parseYaml` does. Check its `errors`. */
+export const editableYaml = (source: string): Document.Parsed => parseDocument(cleanYaml(source));
+
 /**
  * Called for each value without quotation marks, with the value as YAML reads it and with the text in the file. Returns
  * the value to use.

@@ -1,5 +1,5 @@
 /** Which orders a relay accepts, and which programs it executes them with. From the `orders` section of its profile. */
-import { readFileSync } from 'node:fs';
+import { readTextFile } from '../../lib/text/index.ts';
 import { sectionOfProfile } from '../../client/index.ts';
 import type { ProfileSection } from '../../client/index.ts';
 import { errorMessage, isObject } from '../../lib/values/index.ts';
@@ -248,7 +248,7 @@ const readOperatorKeys = (reader: SectionReader): Readonly<Record<string, string
   const keys: [string, string][] = [];
   for (const [name, file] of files) {
     try {
-      const key = readFileSync(reader.section.pathOf(String(file)), 'utf8');
+      const key = readTextFile(reader.section.pathOf(String(file)), { isLenient: true });
       checkOperatorKey(key);
       keys.push([name, key]);
     } catch (error) {

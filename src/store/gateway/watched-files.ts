@@ -1,6 +1,6 @@
 /** Detects files that are replaced while the process runs, by polling. */
-import { readFileSync, statSync } from 'node:fs';
-import { decodeTextFile, encodingProblem } from '../../lib/text/index.ts';
+import { statSync } from 'node:fs';
+import { EncodingError, readTextFile } from '../../lib/text/index.ts';
 
 /** The part of the file system that is needed here, so that tests can replace it. */
 export interface FileReader {
@@ -21,10 +21,11 @@ export const fileReader: FileReader = {
     }
   },
   read: (path) => {
-    const bytes = readFileSync(path);
-    const text = decodeTextFile(bytes);
-    if (text === undefined) throw new Error(`${path} ${encodingProblem(bytes)}`);
-    return text;
+    try {
+      return readTextFile(path);
+    } catch (error) {
+      throw error instanceof EncodingError ? new Error(`${path} ${error.message}`) : error;
+    }
   },
 };
 

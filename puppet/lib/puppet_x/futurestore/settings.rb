@@ -34,7 +34,8 @@ module PuppetX
       def self.read(path)
         return {} unless path && File.exist?(path)
 
-        content = YAML.safe_load(File.read(path, encoding: 'utf-8')) || {}
+        # Behind a byte order mark, YAML would read only the first line.
+        content = YAML.safe_load(File.read(path, mode: 'rb:bom|utf-8').encode('utf-8')) || {}
         raise Failure.new("#{path} must contain a YAML map of settings", code: 'CONFIGURATION_INVALID') unless content.is_a?(Hash)
 
         content.slice('publish_first', 'check_placeholder_hashes').each do |name, value|
@@ -52,7 +53,7 @@ module PuppetX
 
         raise Failure.new("#{path} has the unknown setting #{unknown.first.inspect} (valid settings: #{KNOWN.keys.join(', ')})",
                           code: 'CONFIGURATION_INVALID')
-      rescue Psych::Exception, SystemCallError => e
+      rescue Psych::Exception, SystemCallError, EncodingError => e
         raise Failure.new("#{path} cannot be read: #{e.message}", code: 'CONFIGURATION_INVALID')
       end
       private_class_method :read

@@ -1,7 +1,6 @@
 /** Reads node lists: files with one name or selector per line. */
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { decodeTextFile, encodingProblem } from '../../../lib/text/index.ts';
+import { EncodingError, readTextFile } from '../../../lib/text/index.ts';
 import { OrchestrationError } from '../errors.ts';
 
 const quotedString = /"[^"]*"|'[^']*'/.source;
@@ -20,18 +19,17 @@ const selectorsIn = (text: string): readonly string[] =>
 
 /** The lines that name nodes. Throws an error if the file can't be read. */
 export const readNodeFile = (path: string, root: string): readonly string[] => {
-  let bytes: Uint8Array;
+  let text: string;
   try {
-    bytes = readFileSync(resolve(root, path));
+    text = readTextFile(resolve(root, path));
   } catch (error) {
+    if (error instanceof EncodingError)
+      throw new OrchestrationError('invalid_request', `${path} ${error.message}`);
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
     throw new OrchestrationError(
       'invalid_request',
       code === 'ENOENT' ? `the node list ${path} does not exist` : `${path} cannot be read (${code})`,
     );
   }
-  const text = decodeTextFile(bytes);
-  if (text === undefined)
-    throw new OrchestrationError('invalid_request', `${path} ${encodingProblem(bytes)}`);
   return selectorsIn(text);
 };
