@@ -164,7 +164,10 @@ describe('a program’s own writes', () => {
       const { client, agent } = stage.start(1);
       stage.world.agentNetwork.bytesPerSecond.set(agent, 20_000);
       const lock = await client.lock(key);
-      await writeAll(client, 20, 62_000);
+      // The small ones must not make the large ones' time look like latency.
+      await Promise.all(
+        Array.from({ length: 40 }, (_, at) => writeAll(client, 1, at % 2 === 0 ? 10 : 62_000)),
+      );
       expect(lock.signal.reason).toBeUndefined();
     }),
   );

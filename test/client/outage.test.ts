@@ -5,7 +5,7 @@ import { staged } from './support/stage.ts';
 test(
   'an outage ends no subscription, even if all that are allowed are in use',
   staged(async (stage) => {
-    const { peers, machines } = stage.world;
+    const { agentNetwork, peers, machines } = stage.world;
     const program = stage.start(1);
     const keys = ['a', 'b', 'c'];
     await stage.restrict(program, [{ limit: { subscriptions: keys.length } }]);
@@ -18,6 +18,9 @@ test(
       }),
     );
     await stage.sleep(1000);
+    for (const { id, life } of machines)
+      if (life && ![...agentNetwork.agentsOf(life)].includes(program.agent))
+        agentNetwork.block(program.agent, id);
     for (const one of machines) for (const other of machines) peers.block(one.id, other.id);
     while (subscriptions.some(({ isCurrent }) => isCurrent)) await stage.sleep(100);
     peers.unblockAll();

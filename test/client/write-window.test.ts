@@ -156,9 +156,9 @@ test('renewals show a higher latency even if several are always on their way', a
   const { send, fill, answer } = paced();
   await answer(10, [send(100)]);
   const renewals: number[] = [];
-  for (let count = 0; count < 20; count += 1) {
+  for (let count = 0; count < 30; count += 1) {
     renewals.push(send(100));
-    await answer(200, renewals.splice(0, renewals.length - 9));
+    await answer(200, renewals.splice(0, renewals.length - Math.min(9, Math.floor(count / 2))));
   }
   const first = fill();
   for (const id of renewals) await answer(200, [id]);
