@@ -33,7 +33,13 @@ test('a scheduled backup that meets damage after its first parts is made again a
 
   const directory = temporaryDirectory();
   const file = join(directory, 'backup.age');
-  const job = { file, savedAtMs: 1, publicKeys: [(await makeKey(0)).publicKey], dataDirectory: directory };
+  const job = {
+    file,
+    savedAtMs: 1,
+    series: { id: 1, order: 1 },
+    publicKeys: [(await makeKey(0)).publicKey],
+    dataDirectory: directory,
+  };
   await saveBackup({ ask: ask as InProcessClient['ask'] }, job);
   expect(failures).toEqual(['UNAVAILABLE']);
   expect(await verifySnapshotFile(file)).toMatchObject({ records: records.length });
