@@ -59,8 +59,9 @@ export const failedInEarlierStep = (node: string, outcome: Outcome, step: string
 /** 'step deploy failed on web1: …' with a `reason` from `failedOn`, or 'step confirm was refused by …' with one from `refused`. */
 export const stepFailed = ({ name, work }: Step, outcome: Outcome, reason: string): string => {
   if (outcome === 'skipped') return `step ${name} was skipped: ${reason}`;
-  if (work.kind === 'approve') return `step ${name} was ${reason}`;
-  if (work.kind === 'reruns') return `step ${name} ${verbs[outcome]}: ${reason}`;
+  if (work.kind === 'approve' && outcome === 'failed') return `step ${name} was ${reason}`;
+  // Without targets, nothing has put a verb before the reason, which can be that of the run's timeout or stop.
+  if (work.kind === 'approve' || work.kind === 'reruns') return `step ${name} ${verbs[outcome]}: ${reason}`;
   return `step ${name} ${reason}`;
 };
 

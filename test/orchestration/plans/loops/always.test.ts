@@ -140,6 +140,16 @@ describe("at the plan's timeout", () => {
     expect(timedOut('name: ask, approve: Go?', step('update', 'a')).finish()).toEqual(['unmute lb']);
   });
 
+  test('an unanswered approval is said to have timed out', () => {
+    const run = started(planText('timeout: 5m', loop()), subPlan(mute, 'name: gate, approve: Go?', unmute));
+    run.end('web.mute@a lb');
+    run.wait(300_000);
+    run.finish();
+    expect(run.result?.steps[0]?.leftOut['a']?.cause).toBe(
+      'step web.gate timed out: the plan did not finish within 5m',
+    );
+  });
+
   test('tolerated failures do not turn it into a success', () => {
     const run = timedOut(step('update', 'a, b', 'max_failures: 100%'));
     run.finish();
