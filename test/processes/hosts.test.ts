@@ -157,7 +157,7 @@ describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 
   const expectSandboxRefusal = async (): Promise<void> => {
     await eventually(() => follow('futurestore nodes')).toMatch(/^web1 .* refuses .*command.* sandbox/m);
     const remedy = expect.stringMatching(/sandbox.*systemctl daemon-reload/);
-    expect(await removeKey()).toEqual({ code: 3, output: remedy });
+    expect(await removeKey()).toEqual({ code: 2, output: remedy });
     expect(await web1.run('futurestore doctor')).toEqual({ code: 3, output: remedy });
     expect(await attempt('futurestore doctor --node web1')).toEqual({ code: 3, output: remedy });
   };

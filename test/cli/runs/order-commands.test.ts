@@ -120,6 +120,18 @@ test('reboot --check reboots no node whose sandbox would refuse the check', asyn
   expect((await runCommand(['reboot', 'web1'], { client: cluster.client })).code).toBe(0);
 });
 
+test('no run starts with work that a sandbox would refuse, and all such nodes are named', async () => {
+  const open = nodeRecordOf({ takes: ['command'] });
+  const sandboxed = { ...open, sandboxed: ['command'] };
+  const cluster = new FakeCluster({ web1: open, web2: sandboxed, web3: sandboxed });
+  const run = (nodes: string) =>
+    runCommand(['command', 'run', 'id', '--nodes', nodes], { client: cluster.client });
+  const refused = await run('web*');
+  expect(refused.stderr).toMatch(/could not run: web2 refuses command .*in_sandbox.*applies to web3/);
+  expect([refused.code, cluster.matching('plans/*/runs/*')]).toEqual([2, []]);
+  expect((await run('web1')).code).toBe(0);
+});
+
 test('rerun repeats the last work of each node', async () => {
   const cluster = new FakeCluster({ web1: web, web2: web });
   await runCommand(['run', 'web*', '--agent', '--tags', 'a,b', '--noop'], { client: cluster.client });

@@ -38,7 +38,7 @@ export const unfitNodesProblem = (steps: readonly Step[], records: NodeRecords):
   unsignedProblem(steps, records) ??
   settingsProblem(steps, records) ??
   kindsProblem(steps, records) ??
-  sandboxedCheckProblem(steps, records);
+  sandboxedProblem(steps, records);
 
 const nodesWhere = (
   nodes: Iterable<string>,
@@ -65,21 +65,23 @@ const kindsProblem = (steps: readonly Step[], records: NodeRecords): string | un
   return undefined;
 };
 
-/**
- * Finds targets that would restart or reboot, and then refuse the check. If the sandbox rules out the work itself, the node refuses that
- * order with the same advice, and stays untouched.
- */
-const sandboxedCheckProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
-  for (const { name, work, check, targets } of steps) {
-    if (check === undefined) continue;
-    const { kind } = check.work;
-    const [node] = nodesWhere(
-      targets,
-      records,
-      (record) => record?.sandboxed?.includes(kind) === true && !record.sandboxed.includes(work.kind),
-    );
-    if (node !== undefined) return `the check of step ${name} could not run: ${sandboxProblem(node, [kind])}`;
-  }
+/** Finds targets whose profile accepts the work or its check, but whose relay refuses it in its sandbox. */
+const sandboxedProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
+  for (const { name, work, check, targets } of steps)
+    for (const [kind, subject] of [
+      [work.kind, `step ${name}`],
+      [check?.work.kind, `the check of step ${name}`],
+    ] as const) {
+      if (kind === undefined) continue;
+      const [node, ...others] = nodesWhere(
+        targets,
+        records,
+        (record) => record?.sandboxed?.includes(kind) === true,
+      );
+      if (node === undefined) continue;
+      const rest = others.length === 0 ? '' : `. The same applies to ${nodeNamesText(new Set(others))}`;
+      return `${subject} could not run: ${sandboxProblem(node, [kind])}${rest}`;
+    }
   return undefined;
 };
 
