@@ -114,6 +114,13 @@ const drained = (...undo: Steps): Steps => [
   onBalancer('enable', always),
 ];
 
+const noted = (probe: string): Steps => [
+  probe,
+  onNode('raise: install new'),
+  onNode('work'),
+  'name: put_back, apply: install, parameters: { version: $before.output }, targets: $node',
+];
+
 const refill = ({ guests }: Shop): unknown => guests.add('web1');
 
 const hazardsIn = (shape: (steps: Steps) => Plans): readonly Hazard[] => [
@@ -136,6 +143,18 @@ const hazardsIn = (shape: (steps: Steps) => Plans): readonly Hazard[] => [
       harm: 'web1 keeps the bad version',
     };
   }),
+  {
+    what: 'an ordinary step puts back a value that was read before the change',
+    warned: shape(noted(onNode('before: version'))),
+    warning:
+      'step put_back: a resumed run repeats step before, and so can give this step a value from after step work',
+    remedied: [shape(noted(onNode('before: saved-version', repeat)))],
+    story: (shop, run) => {
+      failAndResume('web1: work')(shop, run);
+      if (shop.versionOf('web1') !== 'old') shop.harm.push('web1 keeps the changed value');
+    },
+    harm: 'web1 keeps the changed value',
+  },
   ...(
     [
       ['a repeated result', [onNode('guests', repeat)], 'guests.output != 0', []],
@@ -439,6 +458,23 @@ describe.each(shapes)('in %s, there is no warning for', (_, shape) => {
     [
       'an enable after a failure',
       [onNode('drain'), onNode('deploy'), onNode('enable', 'when: deploy.failed')],
+    ],
+    [
+      'a value from a node on which nothing changes',
+      [
+        step('build', 'mon1'),
+        onNode('stop'),
+        'name: deploy, apply: install, parameters: { version: $build.output }, targets: $node',
+      ],
+    ],
+    [
+      'two values that are read before a check',
+      [
+        onNode('version'),
+        onNode('port'),
+        onNode('precheck'),
+        'name: deploy, apply: install, parameters: { version: $version.output, port: $port.output }, targets: $node',
+      ],
     ],
     [
       'a value that is read after the failure',

@@ -1,4 +1,4 @@
-/** Warns of a rollback that runs when nothing has changed or restores the wrong state, and of a loop that is mistaken for a rollback. */
+/** Warns of a rollback that runs when nothing has changed, a step that restores the wrong state, and a loop that is mistaken for a rollback. */
 import { isProgram } from '../../orders/work.ts';
 import { draftIn } from '../outline.ts';
 import { awaitedByItem } from './conditions.ts';
@@ -12,16 +12,23 @@ const isApproval = ({ item }: Entry): boolean => draftIn(item)?.work.kind === 'a
 const failuresTestedBy = ({ item }: Entry, entries: readonly Entry[]): readonly Entry[] =>
   entries.filter(({ name }) => item.when.some(({ step, is }) => step === name && is === 'failed'));
 
+/** An ordinary step often gets a value from elsewhere, such as a build's version, so only work on the source's own nodes counts. */
+const mayChangeValue = (other: Entry, source: Entry, user: Entry): boolean => {
+  if (!isWork(other)) return false;
+  if (user.isRollback || isCleanup(user)) return shareNodes(other, source) || shareNodes(other, user);
+  return shareNodes(other, source) && !other.isUsed && !isTest(other);
+};
+
 /** Results are not kept for a resumed run, so the step that noted the old state runs again, and finds the new one. */
-const warnOfValueReadAgain = (undo: Entry, above: readonly Entry[]): void => {
-  for (const { step } of draftIn(undo.item)?.values ?? []) {
+const warnOfValueReadAgain = (user: Entry, above: readonly Entry[]): void => {
+  for (const step of new Set(draftIn(user.item)?.values?.map((value) => value.step))) {
     const source = above.find(({ name }) => name === step);
     if (source === undefined || repeatOf(source) === true) continue;
     const change = above
       .slice(above.indexOf(source) + 1)
-      .findLast((other) => isWork(other) && (shareNodes(other, source) || shareNodes(other, undo)));
+      .findLast((other) => mayChangeValue(other, source, user));
     if (change === undefined) continue;
-    undo.item.part.reportWarning(
+    user.item.part.reportWarning(
       `a resumed run repeats step ${step}, and so can give this step a value from after step ${change.name}: pass the old value as a parameter of the plan, or make step ${step} return the same value each time, and confirm that with repeat_on_resume: true on it`,
     );
   }
@@ -125,9 +132,9 @@ export const warnOfRollbacks = (entries: readonly Entry[]): void => {
     (awaited ??= awaitedByItem(entry.siblings)).get(entry.name)?.has(name) === true;
   for (const [index, entry] of entries.entries()) {
     warnOfRollbacks(entry.inside);
-    if (!entry.isRollback && !isCleanup(entry)) continue;
     const above = entries.slice(0, index);
     warnOfValueReadAgain(entry, above);
+    if (!entry.isRollback && !isCleanup(entry)) continue;
     warnOfLoopAfterProbe(entry, above);
     warnOfNeedlessRollback(entry, above, awaits);
   }
