@@ -1,6 +1,6 @@
 /** Captures what one command of an order prints: all of it in the order's output file, and its end in memory for the order's result. */
 import { join } from 'node:path';
-import type { OrderResult } from '../../orchestration/plans/index.ts';
+import { reportedBytesMax, type OrderResult } from '../../orchestration/plans/index.ts';
 import { endOfOutput, writeResultFile, outputName, resultName, sensitiveName } from './kept-output.ts';
 import type { OutputWriter } from './kept-output.ts';
 import { fifos, Pipe } from './pipe.ts';
@@ -9,8 +9,6 @@ import type { Command, ProgramStreams } from './task.ts';
 import { TaskOutput } from './task-output.ts';
 import type { TaskEnding } from './task-output.ts';
 
-/** How much of the end of a command's output is included in the result. */
-const reportedBytesMax = 4 * 1024;
 /** How much of the end of the output is searched for Puppet's errors. */
 const searchedBytesMax = 4 * 1024 * 1024;
 

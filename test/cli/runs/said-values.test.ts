@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { onTestFinished, expect, test } from 'vitest';
 import { canRepeat } from '../../../src/orchestration/operations/index.ts';
 import { readOrder, readPlanRun } from '../../../src/orchestration/plans/index.ts';
-import type { Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
+import type { Order, OrderOutput, OrderResult } from '../../../src/orchestration/plans/index.ts';
 import { runCommand, temporaryDirectory } from '../support/command.ts';
 import { nodeRecordOf, catalogKey, FakeCluster } from './support.ts';
 
@@ -92,6 +92,49 @@ test('a member that was too large for the outcome fails the node, and is not tak
   });
   expect([code, ordersIn(cluster, 'update')]).toEqual([3, [['web1', { url: 'a' }]]]);
   expect(stdout).toContain('the result of step status is too large, and version is not in the part');
+});
+
+const [full, shorter] = ['x'.repeat(4096), 'x'.repeat(4095)];
+
+const afterOutput = async (output: OrderOutput, use: string) => {
+  const cluster = new FakeCluster({ web1: nodeRecord }, () => ({ outcome: 'changed', runs: [], output }));
+  const plan = `
+  - { name: bundle, command: bundle, targets: web1 }
+  - { name: trust, targets: web1, ${use} }`;
+  const ran = await runCommand(['plan', 'run', './p.yaml'], { ...inSite(plan), client: cluster.client });
+  return { ...ran, orders: ordersIn(cluster, 'trust') };
+};
+
+const asParameter = 'task: shop::install, parameters: { url: $bundle.output }';
+
+test.each<[string, OrderOutput]>([
+  ['one byte too long', { text: full, bytes: 4097 }],
+  ['cut inside a character', { text: shorter, bytes: 4097 }],
+  ['cut, beside a warning', { text: full, bytes: 4099, stdout: full, stderr: 'w\n' }],
+  ['cut, like its stderr', { text: full, bytes: 20_000, stdout: shorter, stderr: full }],
+  ['cut, and not in UTF-8', { text: '\uFFFD'.repeat(4096), bytes: 4097 }],
+])('an output that is %s fails the step that would get it', async (_, output) => {
+  const { code, stdout, orders } = await afterOutput(output, asParameter);
+  expect([code, orders]).toEqual([3, []]);
+  expect(stdout).toMatch(/output of step bundle is longer than the 4 KiB .* a task's result/);
+});
+
+test.each<[string, OrderOutput, string]>([
+  ['of exactly 4 KiB', { text: full, bytes: 4096 }, full],
+  ['of 4 KiB beside a warning', { text: full, bytes: 4098, stdout: full, stderr: 'w\n' }, full],
+  ['beside a long stderr', { text: full, bytes: 20_000, stdout: 'short\n', stderr: full }, 'short'],
+])('an output %s arrives whole', async (_, output, url) => {
+  expect(await afterOutput(output, asParameter)).toMatchObject({ code: 0, orders: [['web1', { url }]] });
+});
+
+test('a cut output can be compared, unless only its lost beginning could show a difference', async () => {
+  const use = 'command: work, when: bundle.output != none';
+  const differs = await afterOutput({ text: full, bytes: 5000 }, use);
+  expect([differs.code, differs.orders.length]).toEqual([0, 1]);
+  expect(await afterOutput({ text: 'none'.padStart(4096), bytes: 5000 }, use)).toMatchObject({
+    code: 3,
+    orders: [],
+  });
 });
 
 test('a value that was not said fails the node, and nothing is run without it', async () => {

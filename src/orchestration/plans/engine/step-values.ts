@@ -6,7 +6,7 @@
 import { isObject } from '../../../lib/values/index.ts';
 import { jsonText } from '../parameters/parameter-values.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
-import { streamsOf } from '../orders/order.ts';
+import { isStdoutCut, reportedBytesMax, streamsOf } from '../orders/order.ts';
 import type { OrderResult } from '../orders/order.ts';
 import type { Comparison, Step, ValuePath } from '../plan.ts';
 import type { Work } from '../orders/work.ts';
@@ -66,17 +66,26 @@ const valueAt = (
 const textOf = (value: ParameterValue | undefined): string | undefined =>
   value === undefined || typeof value === 'string' ? value : jsonText(value);
 
-/** Returns an error message if the step uses a value that was dropped from an oversized result. It must not be treated as absent. */
+/** A comparison can do without the beginning of an output, if the end already shows that the two differ. */
+const needsLostOutput = (use: Comparison | ValuePath, { output }: OrderResult): boolean => {
+  if (use.path.length > 0 || output === undefined || output.bytes <= reportedBytesMax) return false;
+  return (!('text' in use) || use.text.endsWith(streamsOf(output).stdout.trim())) && isStdoutCut(output);
+};
+
+/** Returns an error message if the step uses a value that was dropped from an oversized result, or cut. It must not pass for the real one. */
 export const omittedValueProblem = (
   { only = [], values = [] }: Step,
   earlier: EarlierTargets,
   node: string,
 ): string | undefined => {
-  for (const { step, path } of [...only, ...values]) {
+  for (const use of [...only, ...values]) {
+    const { step, path } = use;
     const [name] = path;
     const result = resultOf(earlier, step, node);
     if (name !== undefined && result?.isDataPartial === true && !Object.hasOwn(result.data ?? {}, name))
       return `the result of step ${step} is too large, and ${name} is not in the part that later steps can use`;
+    if (result !== undefined && needsLostOutput(use, result))
+      return `the output of step ${step} is longer than the ${reportedBytesMax / 1024} KiB that later steps can use: return the value as a field of a task's result, which holds 16 KiB, or publish it as a future`;
   }
   return undefined;
 };

@@ -113,6 +113,21 @@ export const streamsOf = ({
   stderr = '',
 }: OrderOutput): { readonly stdout: string; readonly stderr: string } => ({ stdout, stderr });
 
+/** How much of the end of a program's output, and of each of its streams, a result has. */
+export const reportedBytesMax = 4 * 1024;
+
+/** Whether the stdout of `streamsOf` may lack its beginning. A result has only the size of both streams together. */
+export const isStdoutCut = (output: OrderOutput): boolean => {
+  const { stdout, stderr } = streamsOf(output);
+  const bytesOf = (text: string): number => new TextEncoder().encode(text).length;
+  // A replacement character can stand for a single byte.
+  const stderrBytesMin = bytesOf(stderr.replaceAll('\uFFFD', '?'));
+  if (output.bytes - stderrBytesMin <= reportedBytesMax) return false;
+  // A tail starts at a whole character, so it can be three bytes shorter.
+  const isFull = (tail: string): boolean => bytesOf(tail) >= reportedBytesMax - 3;
+  return isFull(stdout) || !isFull(stderr);
+};
+
 /**
  * The result of an order that was withdrawn before its node started. The node gets another order later, and this one does not
  * count as an attempt. `orderStateOf` recognises it by the cause, so that string is part of the stored format.
