@@ -28,6 +28,9 @@ import {
   removeSchedule,
   rerunNodes,
   resumeRun,
+  runToAnswer,
+  runToCancel,
+  runToResume,
   runSchedule,
   runStatus,
   scheduleStatus,
@@ -59,7 +62,6 @@ import type {
   PublishOutcome,
   PublishRequest,
   RunAddress,
-  RunChoice,
   RunOutput,
   RunStatus,
   ScheduleRequest,
@@ -82,10 +84,12 @@ export interface OrchestrationOptions {
 }
 
 /**
- * The result of `start`, a run id, or a plan's name for its newest run. For `questions`, `approve`, `refuse` and `cancel`, a name selects
- * the newest run in progress, if there is one.
+ * The result of `start`, a run id, or a plan's name for its newest run. For `questions`, a name selects the newest run in progress, if
+ * there is one. `approve`, `refuse`, `cancel` and `resume` refuse a name that fits several runs.
  */
 export type RunReference = RunAddress | string;
+
+type FindRun = (context: OperationContext, nameOrId: string) => Promise<RunAddress>;
 
 export type StartOptions = Omit<StartRequest, 'plan'>;
 export type PublishOptions = Omit<PublishRequest, 'plan' | 'dryRun'>;
@@ -152,8 +156,8 @@ export class Orchestration {
     this.#context = { client, source: plans, timeoutMs, now: Date.now, notify: onNotice };
   }
 
-  async #find(run: RunReference, choice?: RunChoice): Promise<RunAddress> {
-    return addressOf(typeof run === 'string' ? await findRun(this.#context, run, choice) : run);
+  async #find(run: RunReference, find: FindRun = findRun): Promise<RunAddress> {
+    return addressOf(typeof run === 'string' ? await find(this.#context, run) : run);
   }
 
   /** Compiles the plan for the present nodes, and checks whether it always finishes. Starts nothing. */
@@ -227,7 +231,8 @@ export class Orchestration {
 
   /** Lists the waiting approval steps that have a rule about who must approve. Each comes with a preview of the whole run. */
   async questions(run: RunReference): Promise<readonly ApprovalPreview[]> {
-    return openQuestions(this.#context, await this.#find(run, 'running'));
+    const address = await this.#find(run, (context, name) => findRun(context, name, 'running'));
+    return openQuestions(this.#context, address);
   }
 
   /**
@@ -238,7 +243,7 @@ export class Orchestration {
     run: RunReference,
     { step, question }: { readonly step?: string; readonly question?: number } = {},
   ): Promise<string> {
-    const address = await this.#find(run, 'running');
+    const address = await this.#find(run, (context, name) => runToAnswer(context, name, { step, question }));
     const answer = await answerStep(this.#context, address, { step, question });
     return answer.step;
   }
@@ -248,13 +253,13 @@ export class Orchestration {
     run: RunReference,
     { step, reason = '' }: { readonly step?: string; readonly reason?: string } = {},
   ): Promise<string> {
-    const address = await this.#find(run, 'running');
+    const address = await this.#find(run, (context, name) => runToAnswer(context, name, { step }));
     const answer = await answerStep(this.#context, address, { step, refusal: reason });
     return answer.step;
   }
 
   async cancel(run: RunReference, { reason }: { readonly reason?: string } = {}): Promise<CancelledRun> {
-    return cancelRun(this.#context, await this.#find(run, 'running'), reason);
+    return cancelRun(this.#context, await this.#find(run, runToCancel), reason);
   }
 
   /** Starts a new run with the work that did not succeed in this one. */
@@ -267,7 +272,7 @@ export class Orchestration {
       confirm,
     }: Confirmation & Pick<RequestOptions, 'windowMs' | 'idempotencyKey'> & Pick<StartRequest, 'beside'> = {},
   ): Promise<RunAddress> {
-    const started = await resumeRun(this.#context, await this.#find(run), {
+    const started = await resumeRun(this.#context, await this.#find(run, runToResume), {
       beside,
       windowMs,
       idempotencyKey,

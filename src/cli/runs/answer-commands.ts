@@ -3,16 +3,17 @@
  * an approval to the preview that the user has seen.
  */
 import type { Command } from 'commander';
-import { answerStep, findRun, listRuns, previewLines } from '../../orchestration/operations/index.ts';
-import type { ApprovalPreview, OperationContext, RunAddress } from '../../orchestration/operations/index.ts';
+import { answerStep, previewLines, runToAnswer } from '../../orchestration/operations/index.ts';
+import type { ApprovalPreview } from '../../orchestration/operations/index.ts';
 import { clientCommand, timeoutOf, wholeNumber, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { escapeForTerminal } from '../command/output.ts';
-import { runningRunHelp } from './check-commands.ts';
 import { canAsk, confirm } from './confirm.ts';
 import { withOperations } from './with-operations.ts';
+
+const runHelp = 'a run id, or a plan name if only one of its runs is waiting for approval';
 
 interface AnswerOptions extends ClientOptions {
   readonly reason?: string;
@@ -33,23 +34,6 @@ const confirmApproval = async (environment: CommandEnvironment, preview: Approva
     );
 };
 
-/** A plan's name selects its newest run in progress. If there are others, names them all, and asks on a terminal. */
-const confirmChoiceOfRun = async (
-  environment: CommandEnvironment,
-  { client, timeoutMs }: OperationContext,
-  { plan, run }: RunAddress,
-  skipsPrompt: boolean,
-): Promise<void> => {
-  const runs = await listRuns(client, plan, { timeoutMs, values: false });
-  const others = runs.filter((other) => other.result === undefined && other.run !== run);
-  if (others.length === 0) return;
-  const lines = [
-    `${plan} has ${others.length + 1} runs in progress. This answers the newest, ${run}.`,
-    `To answer another, give its id: ${others.map((other) => other.run).join(', ')}`,
-  ];
-  await confirm(environment, lines, skipsPrompt, 'Nothing was answered.');
-};
-
 const answer = async (
   environment: CommandEnvironment,
   action: 'approve' | 'refuse',
@@ -64,9 +48,7 @@ const answer = async (
   // With --question, the user has already seen the preview.
   const needsConfirmation = approved && question === undefined;
   await withOperations(environment, options, timeoutMs, async (context) => {
-    const { plan, run } = await findRun(context, runOrPlan, 'running');
-    if (runOrPlan !== run)
-      await confirmChoiceOfRun(environment, context, { plan, run }, question !== undefined);
+    const { plan, run } = await runToAnswer(context, runOrPlan, { step: stepName, question });
     const { step, missing: missingApprovals } = await answerStep(
       context,
       { plan, run },
@@ -95,7 +77,7 @@ const answer = async (
 export const addAnswerCommands = (plan: Command, environment: CommandEnvironment): void => {
   clientCommand(plan, 'approve')
     .description('approve a step that is waiting for approval')
-    .argument('<run>', runningRunHelp)
+    .argument('<run>', runHelp)
     .argument('[step]', 'required if several steps are waiting for approval')
     .option(
       '--question <id>',
@@ -106,7 +88,7 @@ export const addAnswerCommands = (plan: Command, environment: CommandEnvironment
     );
   clientCommand(plan, 'refuse')
     .description('refuse a step that is waiting for approval, so that it fails')
-    .argument('<run>', runningRunHelp)
+    .argument('<run>', runHelp)
     .argument('[step]', 'required if several steps are waiting for approval')
     .option('--reason <text>', 'the reason, recorded with the run')
     .action((runOrPlan: string, step: string | undefined, options: AnswerOptions) =>

@@ -130,7 +130,7 @@ const graph = async (
 };
 
 export const runHelp = 'a run id, or a plan name for its latest run';
-export const runningRunHelp = 'a run id, or a plan name for its latest run in progress';
+export const runningRunHelp = 'a run id, or a plan name if only one of its runs is in progress';
 export const planHelp = 'a file, or the name of a plan in orchestration/';
 
 const planFileCommand = (parent: Command, name: string, fileArgument: string): Command =>

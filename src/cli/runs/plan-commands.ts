@@ -8,6 +8,8 @@ import {
   listShownRuns,
   remainingStepLine,
   resumeRun,
+  runToCancel,
+  runToResume,
   startPlan,
 } from '../../orchestration/operations/index.ts';
 import type { ResumePreview } from '../../orchestration/operations/index.ts';
@@ -121,7 +123,7 @@ const cancel = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   await withOperations(environment, options, timeoutMs, async (context) => {
-    const run = await cancelRun(context, await findRun(context, runOrPlan, 'running'), options.reason);
+    const run = await cancelRun(context, await runToCancel(context, runOrPlan), options.reason);
     if (options.json === true) await writeJson(environment, run);
     else environment.stdout.write(cancelledLine(run));
   });
@@ -147,7 +149,7 @@ const resume = async (
     return confirm(environment, lines, skipsPrompt);
   };
   await withOperations(environment, options, timeoutMs, async (context) => {
-    const started = await resumeRun(context, await findRun(context, runOrPlan), {
+    const started = await resumeRun(context, await runToResume(context, runOrPlan), {
       ...windowOption,
       beside: options.beside,
       confirm: confirmResume,
@@ -206,7 +208,7 @@ export const addPlanCommands = (program: Command, environment: CommandEnvironmen
     .action((runOrPlan: string, options: CancelOptions) => cancel(environment, runOrPlan, options));
   runStartingCommand(plan, 'resume')
     .description('resume a run where it stopped, skipping work that succeeded')
-    .argument('<run>', runHelp)
+    .argument('<run>', 'a run id, or a plan name if only one of its runs has work left')
     .option('--yes', 'do not ask for confirmation, even if another user started the run')
     .action((runOrPlan: string, options: ResumeOptions) => resume(environment, runOrPlan, options));
   addAnswerCommands(plan, environment);

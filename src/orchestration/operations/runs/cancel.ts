@@ -127,7 +127,7 @@ const refusePlanAndRunNames = async (
     if ((await listRuns(client, name, { timeoutMs })).length > 0)
       throw new OrchestrationError(
         'invalid_request',
-        `${name} is a plan, not a node. To cancel its latest run: futurestore plan cancel ${name}`,
+        `${name} is a plan, not a node. To cancel its run: futurestore plan cancel ${name}`,
       );
     if ((await runWithId(client, name, timeoutMs)) !== undefined)
       throw new OrchestrationError(

@@ -98,10 +98,10 @@ export const runWithId = async (
 };
 
 /**
- * Which run a plan's name selects. Operations that report on a run use the `newest`. Those that act on a run in progress use `running`:
- * the newest in progress, or the newest if all have finished.
+ * Which run a plan's name selects. `running` is the newest in progress, or the newest if all have finished. Operations that change a run
+ * use `run-to-change.ts` instead.
  */
-export type RunChoice = 'newest' | 'running';
+type RunChoice = 'newest' | 'running';
 
 const chooseRun = (runsNewestFirst: readonly KnownRun[], choice: RunChoice): KnownRun | undefined => {
   const [newest] = runsNewestFirst;
@@ -111,6 +111,10 @@ const chooseRun = (runsNewestFirst: readonly KnownRun[], choice: RunChoice): Kno
 
 const notFound = (problem: string): OrchestrationError =>
   new OrchestrationError('not_found', `${problem}: see futurestore plan list`);
+
+/** Newest first, without values. Empty if this is not the name of a plan that has runs. */
+export const runsOfPlan = (context: OperationContext, nameOrId: string): Promise<readonly KnownRun[]> =>
+  isRunId(nameOrId) ? Promise.resolve([]) : visibleRuns(context, nameOrId, /* withValues */ false);
 
 /** Finds a run by its plan's name or, failing that, by its id. Without `nameOrId`, the runs of all plans are considered. */
 export const findRun = async (
@@ -126,11 +130,8 @@ export const findRun = async (
     if (latest === undefined) throw notFound('no runs are visible to you');
     return latest;
   }
-  if (!isRunId(nameOrId)) {
-    const runsOfPlan = await visibleRuns(context, nameOrId, /* withValues */ false);
-    const latest = chooseRun(runsOfPlan, choice);
-    if (latest !== undefined) return latest;
-  }
+  const latest = chooseRun(await runsOfPlan(context, nameOrId), choice);
+  if (latest !== undefined) return latest;
   // `isRunId` recognises only generated ids, so any other string can still be an id that a client chose.
   const run = await runWithId(context.client, nameOrId, context.timeoutMs);
   if (run === undefined) throw notFound(`no run has the id or plan name ${nameOrId}`);

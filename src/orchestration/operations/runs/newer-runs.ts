@@ -10,7 +10,7 @@ import { listRuns } from './find-run.ts';
 type Run = Pick<RunFacts, 'plan' | 'id' | 'run' | 'startedAtMs' | 'result'>;
 
 /** The targets of the steps that can change something. */
-const targetsOf = ({ run }: Run): readonly string[] => {
+export const targetsOf = ({ run }: Pick<Run, 'run'>): readonly string[] => {
   if (run.noop) return [];
   return run.plan.steps
     .filter((step) => !step.noop && !run.skip.includes(step.name))
