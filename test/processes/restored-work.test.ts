@@ -51,6 +51,11 @@ beforeAll(async () => {
   const asking = (await done('plan', 'run', 'ask.yaml', '--no-wait')).trim();
   await done('resolve', 'plans/secret/runs/1', await done('get', `plans/ask/runs/${asking}`), '--sensitive');
   await done('plan', 'cancel', asking);
+  const steps =
+    "{ name: prepare, targets: web1, command: 'true' }, { name: fail, targets: web1, command: 'false' }";
+  writeFileSync(cluster.path('broken.yaml'), `steps: [${steps}]`);
+  expect((await asAdmin('plan', 'run', 'broken.yaml')).code).toBe(3);
+  expect((await asAdmin('plan', 'resume', 'broken')).stderr).not.toContain('restored');
   const ended = done('plan', 'run', 'shop.yaml');
   await eventually('the migration has begun', () => Promise.resolve(work().includes('migrate')));
   await done('snapshot', 'save', 'backup');
@@ -92,9 +97,14 @@ test('a restore cancels the run and pauses the schedule and reruns, and a person
   // The node does one order after the other, so it has had its chance to do those of the run.
   await done('command', 'run', 'true', '--nodes', 'web1');
   expect(work()).toBe('prepare\nmigrate\n');
-  await done('plan', 'resume', 'shop');
+  expect(await asAdmin('plan', 'resume', 'shop')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('a restore has cancelled this run'),
+  });
   // The node could have been put back since the snapshot, so it does everything again.
   expect(work()).toBe('prepare\nmigrate\nprepare\nmigrate\n');
+  // This run had failed before the snapshot, and may have been resumed after it.
+  expect((await asAdmin('plan', 'resume', 'broken')).stderr).toMatch(/was restored, .* omits prepare where/);
   expect(await done('schedule', 'resume', 'later')).toContain('2099-01-01');
   await done('reruns', 'resume');
   expect(await done('reruns')).not.toContain('paused');

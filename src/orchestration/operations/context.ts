@@ -46,6 +46,8 @@ export interface StoreClient extends StoreReader {
   ): AsyncIterable<SubscriptionEvent>;
   /** Cluster time. A relay does not offer it. */
   clock?(options: RequestOptions): Promise<number>;
+  /** Futures with a revision up to this one come from a snapshot. 0 if the cluster was never restored. A relay does not offer it. */
+  restoreFloor?(options: RequestOptions): Promise<number>;
   /** Encrypts for the certificates of these nodes. A relay does not offer it. */
   sealPackage?(content: Uint8Array, nodes: readonly string[], options: RequestOptions): Promise<Uint8Array>;
   openStream?(request: StreamRequest): Promise<Stream>;

@@ -5,11 +5,11 @@
  * The operator can choose to skip `haltWork`, whereas `detachTurns` and `dropRequests` apply to every restore.
  */
 import {
-  cancelledResult,
   decide,
   isOpenRequest,
   readRunFacts,
   recordContentType,
+  restoredResult,
   writeOrderResult,
   writePlanResult,
   writeScheduleState,
@@ -59,8 +59,6 @@ export interface HaltedWork {
 }
 
 export const nothingHalted: HaltedWork = { cancelledRuns: [], pausedSchedules: [], pausedReruns: false };
-
-const cause = 'cancelled by a restore: the nodes may have done more than is shown';
 
 const resolve = (key: string, value: Uint8Array, { supersede = false } = {}): Operation =>
   resolveTo(key, value, { contentType: recordContentType, supersede });
@@ -143,8 +141,7 @@ const cancelIfRunning = (futures: RestoredFutures, run: Future): CancelledRun | 
   const runFutures = [run, ...futures.list(`${run.key}/**`), ...futures.list(ordersPattern)];
   const facts = readRunFacts(new Map(runFutures.map((future) => [future.key, future])));
   if (facts === undefined) return undefined;
-  // Nothing advances during a restore, so this result is already the final record.
-  const result = { ...cancelledResult(facts, cause), cancelledAtMs: futures.timeMs };
+  const result = restoredResult(facts, futures.timeMs);
   futures.write(resolve(resultKey, writePlanResult(result)));
   // Cancel the run's open orders too, because a node could start one before the restored servers cancel it.
   const { ordersToEnd: ordersToCancel } = decide({ ...facts, result }, futures.timeMs);

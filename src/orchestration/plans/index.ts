@@ -36,6 +36,7 @@ export { cancelledResult, cleanupsMissedByCancelling, failedResult } from './eng
 export { readRerunWait, rerunWaitWrite, type RerunWait } from './engine/rerun-wait-record.ts';
 export { producersMax, selectProducers } from './language/rerun-wait.ts';
 export { settledTargets } from './engine/recompare.ts';
+export { restoredResult } from './engine/restored.ts';
 export { resumedRun } from './engine/resume.ts';
 export { unknownResultProblem } from './engine/unknown-results.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
@@ -50,7 +51,7 @@ export {
 } from './engine/queue-place.ts';
 export { LastRuns, type LeftHalfWay } from './engine/last-runs.ts';
 export { rolloutOfOrder, rolloutsOf } from './engine/rollouts.ts';
-export { halfWayWarnings } from './engine/resume-assumptions.ts';
+export { halfWayWarnings, omittedAfterRestore, resumeWarnings } from './engine/resume-assumptions.ts';
 export { withLoopsFolded, withoutIdleIterations } from './runs/loop-view.ts';
 export { missedCleanupsText } from './engine/words.ts';
 export { expandedText } from './records/compression.ts';

@@ -215,6 +215,8 @@ export interface PlanResult {
   readonly isProvisional?: true;
   /** Set in the record that replaces such a result: the cluster time at which that was written. */
   readonly cancelledAtMs?: number;
+  /** A restore has cancelled the run, and `steps` are as of the snapshot. Read it with `wasCancelledByRestore`. */
+  readonly isRestored?: true;
   readonly steps: readonly StepResult[];
 }
 

@@ -10,9 +10,9 @@ import {
   awaitedRunIn,
   awaitsRecord,
   cancellationRecord,
-  halfWayWarnings,
   resumableRun,
   resumedRun,
+  resumeWarnings,
   stepsByName,
   lastStepOf,
   planView,
@@ -158,7 +158,7 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
     const finished = resumableRun(facts.id, runFuture, resultFuture, derived);
     if ('problem' in finished) return undefined;
     const next = resumedRun(finished.value, facts.id, finished.result);
-    return { steps: remainingWork(next), warnings: halfWayWarnings(next) };
+    return { steps: remainingWork(next), warnings: resumeWarnings(next, finished.result) };
   };
   let resumption: { readonly value: Resumption | undefined } | undefined;
   return {

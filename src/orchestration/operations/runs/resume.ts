@@ -3,17 +3,18 @@ import { isDeepStrictEqual } from 'node:util';
 import { noBytes } from '../../../lib/values/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import {
-  halfWayWarnings,
   isLoop,
   isSigned,
   needsCaller,
+  omittedAfterRestore,
   planRunKey,
   readPlanResult,
   resumableRun,
   resumedRun,
+  resumeWarnings,
   unfitNodesProblem,
 } from '../../plans/index.ts';
-import type { FinishedRun, NodeRecords, Step } from '../../plans/index.ts';
+import type { FinishedRun, NodeRecords, PlanRun, Step } from '../../plans/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -82,6 +83,17 @@ const refuseOutdated = (run: string, { value, result }: FinishedRun, stored: Fut
     );
 };
 
+/** A restore keeps the results of finished runs, but forgets any run that has resumed them after the snapshot. */
+const warnIfFromSnapshot = async (
+  context: OperationContext,
+  newRun: PlanRun,
+  result: Future | undefined,
+): Promise<void> => {
+  const floor = (await context.client.restoreFloor?.({ timeoutMs: context.timeoutMs })) ?? 0;
+  const warning = result !== undefined && result.revision <= floor ? omittedAfterRestore(newRun) : undefined;
+  if (warning !== undefined) warn(context, warning);
+};
+
 export const resumeRun = async (
   context: OperationContext,
   { plan, run }: RunAddress,
@@ -117,7 +129,8 @@ export const resumeRun = async (
     startedAtMs: runFuture?.changedAtMs ?? 0,
   });
   if (warning !== undefined) warn(context, warning);
-  for (const text of halfWayWarnings(newRun)) warn(context, text);
+  await warnIfFromSnapshot(context, newRun, resultFuture);
+  for (const text of resumeWarnings(newRun, result)) warn(context, text);
   // Only the servers can start a run of a published plan, so they are asked to resume it.
   if (earlierRun.publication !== undefined) {
     await warnOfOtherRuns(context, newRun);

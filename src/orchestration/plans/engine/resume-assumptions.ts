@@ -4,8 +4,9 @@ import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { namesText, shortened } from '../../../lib/values/index.ts';
 import { isLoop, parseStepName, withIterations } from '../loops.ts';
 import { nodeNamesText } from '../nodes/node-names.ts';
-import type { PlanRun, Step } from '../plan.ts';
+import type { PlanResult, PlanRun, Step } from '../plan.ts';
 import { settledTargets } from './recompare.ts';
+import { wasCancelledByRestore } from './restored.ts';
 import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 
 interface Continuation {
@@ -100,6 +101,26 @@ export const halfWayWarnings = (run: PlanRun): readonly string[] => {
     const nodes = [...new Set(group.map(({ node }) => node))];
     return group[0] === undefined ? [] : [escapeForTerminal(warningOf(nodes, group[0]))];
   });
+};
+
+const startsOverAfterRestore =
+  'a restore has cancelled this run, and what it did after the snapshot is unknown, so all steps run again on all nodes: first check that it has left no node out of service, and that its steps can be repeated';
+
+/** What a user must know before `run` starts, which `resumedRun` has made from `result`. */
+export const resumeWarnings = (run: PlanRun, result: PlanResult): readonly string[] => [
+  ...(wasCancelledByRestore(result) ? [startsOverAfterRestore] : []),
+  ...halfWayWarnings(run),
+];
+
+/** The warning for resuming a run that had already ended in the snapshot of a restored cluster. Undefined if no step is omitted. */
+export const omittedAfterRestore = (run: PlanRun): string | undefined => {
+  const settled = settledTargets(run);
+  const steps = run.plan.steps.filter((step) => !isLoop(step) && (settled.get(step.name)?.size ?? 0) > 0);
+  const names = [...new Set(steps.map(sharedName))];
+  if (names.length === 0) return undefined;
+  return escapeForTerminal(
+    `this run ended before the cluster was restored, and its resume omits ${namesText(names.slice(0, namedMax), names.length)} where that had succeeded: if the run was resumed after the snapshot, or its nodes were changed, start a new run instead`,
+  );
 };
 
 const adviceFor = (halfWay: readonly HalfWayNode[]): string => {

@@ -15,6 +15,7 @@ import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts'
 import { halfWayAfter } from './half-way.ts';
 import { keptAnswers, type Progress } from './kept-answers.ts';
 import { outdatedTargets, recompareAfter } from './recompare.ts';
+import { wasCancelledByRestore } from './restored.ts';
 import { doneInsideLoops, undoneNodes } from './resume-loops.ts';
 import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 
@@ -26,14 +27,10 @@ import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 export const resumedRun = (run: PlanRun, id: string, result: PlanResult, startedBy?: string): PlanRun => {
   const changed = changedSteps(run, result);
   const halfWay = halfWayAfter(run, result);
-  const halfWayByStep = new Map(Object.entries(halfWay));
-  const recompare = recompareAfter(run, result);
-  const { done, due } = keptAnswers(run, result, {
-    ...doneAfter(run, result, new Map(Object.entries(recompare))),
-    halfWayInLoops: new Set(
-      run.plan.steps.filter(isLoop).flatMap(({ name }) => halfWayByStep.get(name) ?? []),
-    ),
-  });
+  // After a restore, neither finished work nor the answers of comparisons need still apply.
+  const { done, due, recompare } = wasCancelledByRestore(result)
+    ? { done: {}, due: {}, recompare: {} }
+    : progressAfter(run, result, halfWay);
   const resumes: Resumes = {
     run: id,
     done,
@@ -46,6 +43,22 @@ export const resumedRun = (run: PlanRun, id: string, result: PlanResult, started
   const { untilMs: _, ...rest } = run;
   if (startedBy === undefined || !hasApprovalRule(run.plan)) return { ...rest, resumes };
   return { ...rest, resumes, requesters: [...new Set([...(run.requesters ?? []), startedBy])] };
+};
+
+const progressAfter = (
+  run: PlanRun,
+  result: PlanResult,
+  halfWay: NonNullable<Resumes['halfWay']>,
+): Required<Pick<Resumes, 'done' | 'due' | 'recompare'>> => {
+  const halfWayByStep = new Map(Object.entries(halfWay));
+  const recompare = recompareAfter(run, result);
+  const kept = keptAnswers(run, result, {
+    ...doneAfter(run, result, new Map(Object.entries(recompare))),
+    halfWayInLoops: new Set(
+      run.plan.steps.filter(isLoop).flatMap(({ name }) => halfWayByStep.get(name) ?? []),
+    ),
+  });
+  return { ...kept, recompare };
 };
 
 /** The nodes on which a step has handled a failure, or has tried to. */

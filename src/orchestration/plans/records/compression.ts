@@ -16,7 +16,7 @@ export const decompressed = (text: string): string => {
 };
 
 /** Where `envelope.ts` puts a compressed run, and `plans.ts` the compressed steps of a result. */
-const markers = ['"description":"deflated:', '"allSteps":"'];
+const markers = ['"description":"deflated:', '"allSteps":"', '"stepsInSnapshot":"'];
 
 /** The compressed part of a stored run or result, decompressed but not parsed. Empty if it has none. */
 export const expandedText = (value: Uint8Array): string => {

@@ -176,6 +176,8 @@ const planResult = object({
   steps: stepResults,
   // With a loop, `steps` omits the steps inside it, and this has all steps, compressed.
   allSteps: optional(text),
+  // If a restore has cancelled the run, `steps` is empty, so that no version resumes from them. This has all steps, compressed.
+  stepsInSnapshot: optional(text),
 });
 
 const readStoredRun = (value: Uint8Array, bytesMax?: number): RecordReadResult<PlanRun> =>
@@ -220,7 +222,8 @@ export const readPlanRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
 export const readPlanResult = (value: Uint8Array): RecordReadResult<PlanResult> => {
   const stored = readJson(value, 'the result', planResult);
   if (!stored.ok) return stored;
-  const { allSteps, ...result } = stored.value;
+  const { stepsInSnapshot, allSteps = stepsInSnapshot, ...rest } = stored.value;
+  const result = stepsInSnapshot === undefined ? rest : { ...rest, isRestored: true as const };
   if (allSteps === undefined) return { ok: true, value: result };
   const steps = readJson(decompressed(allSteps), 'the result', stepResults, uncompressedBytesMax);
   return steps.ok ? { ok: true, value: { ...result, steps: steps.value } } : steps;
@@ -248,8 +251,11 @@ export const writePlanRun = (run: PlanRun): Uint8Array => {
 
 const isOutsideLoops = ({ name }: StepResult): boolean => parseStepName(name).node === undefined;
 
-const toStoredResult = (result: PlanResult): PlanResult & { readonly allSteps?: string } => {
+type StoredResult = PlanResult & { readonly allSteps?: string; readonly stepsInSnapshot?: string };
+
+const toStoredResult = ({ isRestored, ...result }: PlanResult): StoredResult => {
   const { steps } = result;
+  if (isRestored === true) return { ...result, steps: [], stepsInSnapshot: compressed(jsonText(steps)) };
   if (!steps.some(({ halfDone }) => halfDone !== undefined)) return result;
   return { ...result, steps: steps.filter(isOutsideLoops), allSteps: compressed(jsonText(steps)) };
 };
