@@ -85,16 +85,20 @@ const pacesOf = (run: PlanRun, catalogs: KnownValues): readonly [Pace, ...Pace[]
   return [early, late, { simulation: new Simulation({ ...plan, steps }, catalogs, run), timing: 'late' }];
 };
 
+/** The targets of a step, without those that a resumed run does not repeat. */
+type OpenTargets = (step: Step) => readonly string[];
+
 /** Takes `count` jobs from these kinds, spread so that the later steps tolerate their nodes for as long as possible. */
 const mostTolerated = (
   kinds: readonly (readonly Job[])[],
   count: number,
   laterSteps: readonly Step[],
+  openTargetsOf: OpenTargets,
 ): readonly Job[] => {
   const budgets = laterSteps.map((step) => ({ step, left: limitsOf(step).failuresMaxToSucceed }));
   const piles = kinds.map((jobs) => ({
     jobs: [...jobs],
-    budgets: budgets.filter(({ step }) => step.targets.includes(jobs[0]?.node ?? '')),
+    budgets: budgets.filter(({ step }) => openTargetsOf(step).includes(jobs[0]?.node ?? '')),
   }));
   const reachOf = (pile: (typeof piles)[number]): number => {
     const exhausted = pile.budgets.find(({ left }) => left < 1);
@@ -117,13 +121,15 @@ const failingSetsOf = (
   step: Step,
   jobs: readonly Job[],
   laterSteps: readonly Step[],
+  openTargetsOf: OpenTargets,
 ): readonly (readonly Job[])[] => {
   const { failuresMaxToSucceed: tolerated } = limitsOf(step);
   const fewest = tolerated < jobs.length ? tolerated + 1 : 1;
   // A condition can hold only between these extremes, when some later steps tolerate the failures and others do not.
   const laterLimits = laterSteps.some(({ when }) => when.length > 0) ? failureLimitsOf(laterSteps) : [];
   const counts = [fewest, ...laterLimits.map((limit) => limit + 1).filter((count) => count > fewest)];
-  const laterTargets = [...new Map(laterSteps.map(({ targets }) => [targets.join(), targets])).values()].map(
+  const targetLists = laterSteps.flatMap((later) => [later.targets, openTargetsOf(later)]);
+  const laterTargets = [...new Map(targetLists.map((targets) => [targets.join(), targets])).values()].map(
     (targets) => new Set(targets),
   );
   const preferences: ((job: Job) => boolean)[] = [() => true];
@@ -144,9 +150,29 @@ const failingSetsOf = (
     const inOrder = [...jobs.filter(isPreferred), ...jobs.filter((job) => !isPreferred(job))];
     return counts.map((count) => inOrder.slice(0, count));
   });
-  if (kinds.length > 1 && fewest > 1) sets.push([...mostTolerated(kinds, fewest, laterSteps)]);
+  if (kinds.length > 1 && fewest > 1) sets.push([...mostTolerated(kinds, fewest, laterSteps, openTargetsOf)]);
   return [...new Map([...sets, jobs].map((set) => [keyOf(set), set])).values()];
 };
+
+function* subsetsOf([first, ...rest]: readonly string[]): Generator<readonly string[]> {
+  if (first === undefined) yield [];
+  else for (const subset of subsetsOf(rest)) yield* [subset, [first, ...subset]];
+}
+
+/** The sets of a loop's steps whose failures may fail a node, the likeliest first. */
+function* waysToFail(steps: readonly Step[]): Generator<ReadonlySet<string>> {
+  const namesOf = (some: readonly Step[]): readonly string[] => [
+    ...new Set(some.map(({ name }) => sharedNameOf(name))),
+  ];
+  yield new Set(namesOf(steps));
+  for (const name of namesOf(steps)) yield new Set([name]);
+  // A step with conditions may run only if some probes fail, and others do not.
+  const uncaught = namesOf(steps.filter(({ catchErrors }) => !catchErrors));
+  if (uncaught.length === 0) return;
+  const tested = new Set(steps.flatMap(({ when }) => when.flatMap((condition) => condition.steps)));
+  const probes = namesOf(steps.filter(({ name, catchErrors }) => catchErrors && tested.has(name)));
+  for (const failing of subsetsOf(probes)) yield new Set([...failing, ...uncaught]);
+}
 
 const keyOf = (jobs: readonly Job[]): string =>
   jobs
@@ -263,11 +289,9 @@ class Trials {
     const jobs = [...jobsByNode]
       .flatMap(([node, [first]]) => (first ? [{ ...first, node }] : []))
       .filter(isOpen);
-    for (const name of [undefined, ...new Set(inside.map((job) => sharedNameOf(job.step.name)))]) {
+    for (const names of waysToFail([...new Set(inside.map((job) => job.step))])) {
       const failingFor = ({ node }: Job): readonly Job[] =>
-        (jobsByNode.get(node) ?? []).filter(
-          (job) => name === undefined || sharedNameOf(job.step.name) === name,
-        );
+        (jobsByNode.get(node) ?? []).filter((job) => names.has(sharedNameOf(job.step.name)));
       const trials = this.#trialsOfTargets(step, { jobs, failingFor }, baselines, isTimeOver);
       if (trials?.length !== 0) return trials;
     }
@@ -286,7 +310,9 @@ class Trials {
   ): readonly Trial[] | undefined {
     const peers = this.peersOf(step);
     const canFail = limitsOf(step).failuresMaxToSucceed < jobs.length;
-    const failingSets = failingSetsOf(step, jobs, peers.slice(peers.indexOf(step) + 1));
+    const failingSets = failingSetsOf(step, jobs, peers.slice(peers.indexOf(step) + 1), (later) =>
+      later.targets.filter((node) => this.#settled.get(later.name)?.has(node) !== true),
+    );
     const trials: Trial[] = [];
     for (const { failingJobs: earlierFailures } of baselines)
       for (const pace of this.#paces)

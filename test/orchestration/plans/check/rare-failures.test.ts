@@ -1,0 +1,32 @@
+/** Plans for which only an unusual choice of failing nodes or steps shows what a failure does. */
+import { expect, test } from 'vitest';
+import { runPreview } from '../../../../src/orchestration/operations/index.ts';
+import type { PlanRun } from '../../../../src/orchestration/plans/index.ts';
+import { loop, planText, Rollout, runOf, step, subPlan } from '../loops/support.ts';
+
+const effectOf = (run: PlanRun, failed: string): string | undefined =>
+  runPreview(run, () => 0).steps.find(({ name }) => name === failed)?.ifFails;
+
+test('a step is not called skipped if the node that fails has already finished it in an earlier run', () => {
+  const run = {
+    ...runOf(planText('lockstep: false', step('first', 'a, b, c'), step('second', 'a, b'))),
+    resumes: { run: 'r0', done: { first: ['c'], second: ['b'] } },
+  };
+  expect(new Rollout(run).finish('first b')).toContain('second a');
+  expect(effectOf(run, 'first')).toBe('second can still run on other nodes; the plan fails');
+});
+
+test('the failure of a loop is described even if it needs one probe to fail, and another to succeed', () => {
+  const run = runOf(
+    planText('lockstep: true', loop()),
+    subPlan(
+      step('current', '$node', 'catch_errors: true'),
+      step('serving', '$node', 'catch_errors: true'),
+      step('update', '$node', 'when: [serving.ok, current.failed]'),
+    ),
+  );
+  const rollout = new Rollout(run);
+  rollout.finish('web.current@a a', 'web.update@a a');
+  expect(rollout.result?.outcome).toBe('failed');
+  expect(effectOf(run, 'web')).toBe('no further node starts; the plan fails');
+});
