@@ -32,11 +32,15 @@ export { decide, type Decision, type EndedOrder, type NewOrder } from './engine/
 export type { TurnStart, TurnMove } from './engine/turns.ts';
 export type * from './engine/facts.ts';
 export * from './engine/order-state.ts';
-export { cancelledResult, cleanupsMissedByCancelling, failedResult } from './engine/result.ts';
+export {
+  cancelledResult,
+  cleanupsMissedByCancelling,
+  failedResult,
+  restoredResult,
+} from './engine/result.ts';
 export { readRerunWait, rerunWaitWrite, type RerunWait } from './engine/rerun-wait-record.ts';
 export { producersMax, selectProducers } from './language/rerun-wait.ts';
 export { settledTargets } from './engine/recompare.ts';
-export { restoredResult } from './engine/restored.ts';
 export { resumedRun } from './engine/resume.ts';
 export { unknownResultProblem } from './engine/unknown-results.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';

@@ -19,6 +19,13 @@ type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
 export const cancelledResult = (facts: RunFacts, cause: string): PlanResult =>
   interruptedResult(runStateOf(facts), 'cancelled', cause);
 
+/** The result of a run that a restore cancels (`restored.ts`). Nothing advances meanwhile, so it is already the final record. */
+export const restoredResult = (facts: RunFacts, atMs: number): PlanResult => ({
+  ...cancelledResult(facts, 'cancelled by a restore: the nodes may have done more than is shown'),
+  cancelledAtMs: atMs,
+  isRestored: true,
+});
+
 /** The result of a run that cannot continue. */
 export const failedResult = (facts: RunFacts, cause: string): PlanResult =>
   interruptedResult(runStateOf(facts), 'failed', cause);
