@@ -68,7 +68,9 @@ const withSuspects = (
     if (read === before) continue;
     if (!inputs.some(({ name }) => name === input.name)) inputs.push({ ...input, read });
     if (before === undefined) continue;
+    // The oldest reading of an input comes last, and decides: taking back only a later change leaves the first in place.
     if (present === before) reverted.add(input.name);
+    else reverted.delete(input.name);
     causes.push(...inputChangeOf(site, node, stateBefore, { ...input, digest: before }).causes);
   }
   const blamed = causes.slice(0, suspectsMax);
@@ -77,8 +79,9 @@ const withSuspects = (
     .slice(0, suspectsMax)
     .map((suspect) => ({
       ...suspect,
+      // The suspects of an earlier failure are then as they were.
       digest: reverted.has(suspect.input)
-        ? revertedDigest
+        ? (suspect.digest ?? revertedDigest)
         : (presentSourceOf(site, suspect)?.digest ?? absentDigest),
     }));
   return {
