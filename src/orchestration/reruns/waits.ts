@@ -37,6 +37,10 @@ export interface WaitsDecision {
 
 const questionsPerWriteMax = 100;
 
+const noInputsText =
+  'has no recorded inputs, so the wait cannot tell whether a change has arrived: run Puppet on it instead, or use puppetdb_query() in place of ' +
+  'functions such as query_facts()';
+
 const failed = (detail: string): Progress => ({ outcome: 'failed', detail });
 
 /** The nodes that may be consumers. Without names, those are known only once the answers are. */
@@ -144,7 +148,7 @@ const producersProgress = (
 const hasApplied = (node: SiteNode, inputs: ProducersInputs, storedAtMs: number): boolean => {
   const { state, lastRun, decided } = node;
   if (state === undefined || state.broken !== undefined || isVanished(node)) return false;
-  if (!state.run.isOk && !state.run.hasOnlyOldFailures) return false;
+  if (state.inputs.length === 0 || (!state.run.isOk && !state.run.hasOnlyOldFailures)) return false;
   // After these, `inputs` are not those of the last run. A noop run changes nothing, so they still are.
   if (state.hold !== undefined && state.hold !== 'noop') return false;
   if (lastRun !== undefined && newCatalogOf(node) === undefined) return false;
@@ -160,9 +164,10 @@ const obstacleOf = (node: SiteNode, status: RerunStatus | undefined): string | u
   if (status === undefined) return 'has reported no Puppet run with inputs';
   if (awaitsDraft(status)) return undefined;
   if (status.status === 'held') return `is held (${status.code}): ${status.detail}`;
-  return status.status === 'current'
-    ? 'is not due for a rerun, but its last Puppet run has not applied the present inputs: run it'
-    : undefined;
+  if (status.status !== 'current') return undefined;
+  return node.state?.inputs.length === 0
+    ? noInputsText
+    : 'is not due for a rerun, but its last Puppet run has not applied the present inputs: run it';
 };
 
 /** What a consumer that is behind is doing. The status's own detail does not name the node. */
@@ -198,12 +203,16 @@ const consumersProgress = (
   if (obstacle !== undefined)
     return failed(others.length === 0 ? obstacle : `${obstacle} (and ${others.length} more)`);
   const [first] = behind;
-  if (first === undefined)
-    return {
-      outcome: 'ok',
-      detail: `the present state of ${producersText} has reached ${namesOf(consumers)}`,
-    };
-  return { detail: `waiting for ${namesOf(behind)}: ${activityOf(first, statusOf(first))}` };
+  if (first !== undefined)
+    return { detail: `waiting for ${namesOf(behind)}: ${activityOf(first, statusOf(first))}` };
+  // That is normal for a producer that left long ago, but a consumer may also read it in a way that is not recorded.
+  const unrelated = consumers.filter((node) => !inputs.areUsedBy(node));
+  const caveat =
+    unrelated.length === 0 ? '' : ` (no recorded input of ${namesOf(unrelated)} comes from there)`;
+  return {
+    outcome: 'ok',
+    detail: `the present state of ${producersText} has reached ${namesOf(consumers)}${caveat}`,
+  };
 };
 
 const progressOf = (site: RerunSite, open: OpenWait, statusOf: StatusOf, nowMs: number): Progress => {

@@ -139,15 +139,27 @@ test.each([
   ['never arrive', { outcome: 'failed', cause: expect.stringContaining('proxy is held (unrecorded)') }],
 ])("it gives the inputs of a consumer's run some time, if they %s", async (_, expected) => {
   await begin();
-  await site.add({ proxy: { reads: ['nodes/web3/out/port'] } });
+  const key = 'nodes/web3/out/port';
+  await site.add({ proxy: { reads: [key] } });
   await site.plans.write([
     record('nodes/proxy/runs/late', { outcome: 'changed', catalog: { uuid: 'late' }, inputs: [] }),
   ]);
   await site.start(wait('from: web3, consumers: proxy'));
   expect(await result(5000)).toBeUndefined();
   if (expected.outcome === 'ok')
-    await site.plans.write([record('reruns/drafts/proxy/late', { complete: true, inputs: [] })]);
+    await site.plans.write([
+      record('reruns/drafts/proxy/late', { complete: true, inputs: [{ key, digest: 0 }] }),
+    ]);
   expect(await result()).toMatchObject(expected);
+});
+
+test('it says so if no input of a named consumer comes from the producer', async () => {
+  await begin();
+  await site.start(wait('from: web3, consumers: lb1'));
+  expect(await result()).toMatchObject({
+    outcome: 'ok',
+    steps: [{ cause: expect.stringContaining('(no recorded input of lb1 comes from there)') as unknown }],
+  });
 });
 
 test('only named consumers are rerun for a crowded input', async () => {
@@ -249,6 +261,12 @@ const failures: [what: string, steps: string, cause: string, prepare: () => unkn
     'nobody uses the producer',
     wait('from: lb1'),
     'no node is known to use anything from lb1',
+    () => undefined,
+  ],
+  [
+    'a named consumer has no recorded input',
+    wait('from: web3, consumers: web1'),
+    'web1 has no recorded inputs, so the wait cannot tell whether a change has arrived',
     () => undefined,
   ],
   [
