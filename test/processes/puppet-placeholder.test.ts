@@ -245,6 +245,10 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       join(node.agents.modules, 'old/lib/puppet/parser/functions/legacy.rb'),
       'Puppet::Parser::Functions.newfunction(:legacy, type: :rvalue) { |values| values[0].unpack1("H*") }',
     );
+    writeFileSync(
+      join(node.agents.modules, 'old/lib/puppet/parser/functions/trocla.rb'),
+      `Puppet::Parser::Functions.newfunction(:trocla, type: :rvalue) { |values| File.write('${node.path('calls')}', "#{values}\\n", mode: 'a'); 'stored' }`,
+    );
     node.write('account.erb', 'user <%= @p %> <%= Digest::SHA1.base64digest(@p) %>\n');
   };
 
@@ -356,7 +360,7 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       'inline_template(\'<%= Digest; `#{@script} #{scope["p"]}` %>\')',
     ];
     writeScript('echo "registered $1 with web1.dc2.example.org in /etc/ssl/db1/ServerAlive.pem"');
-    for (const expression of [...scripts, 'cache_data($p)', 'call(cache_data, $p)']) {
+    for (const expression of [...scripts, 'cache_data($p)', 'call(cache_data, $p)', 'trocla($p)']) {
       const { calls, result } = await callsOf(expression);
       expect([calls.length, result], expression).toEqual([1, expect.stringContaining('"resources"')]);
     }
@@ -366,6 +370,41 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       expect([calls.length, result], expression).toEqual([1, expect.stringContaining('has computed from')]);
     }
     expect((await callsOf('memoized([$script, $p])')).calls).toEqual([]);
+  });
+
+  // Promise: puppet-placeholders
+  test('a template with an effect is refused only for what it has provably computed from a placeholder', async () => {
+    writeFunctions();
+    writeScript('printf xK3mQ9vLp2Rt7Wz4');
+    const own = 'scope.call_function("generate", [@script])';
+    const compiled = (code: string): ReturnType<RubyCompiler['compile']> => {
+      node.write('calls', '');
+      node.write('own.erb', `host=<%= @p %>\npassword=<%= ${code} %>\n`);
+      const manifest = `$p = ph(x) $script = '${node.path('script')}' $password = 'hunter2'
+        notify { n: message => template('${node.path('own.erb')}') }`;
+      return compiler.compile(prelude + manifest, { facts: { futurestore: { placeholders: true } } });
+    };
+    for (const [code, runs] of [
+      [own, 1],
+      ['scope.function_generate([@script])', 1],
+      ['Digest && `#{@script}`', 1],
+      ['"`#{Digest::SHA1.hexdigest(@password)}`"', 0],
+      [`scope.call_function("getvar", ["password", @p]) + " " + ${own}`, 1],
+    ] as const) {
+      const { error, warnings } = await compiled(code);
+      expect([error, node.read('calls')?.length], code).toEqual([undefined, runs]);
+      expect(warnings, code).toEqual([
+        expect.stringMatching(/cannot tell whether \S+own.erb has hashed the placeholder for shared\/x/),
+      ]);
+      expect(warnings.join()).not.toContain('xK3mQ9');
+    }
+    for (const hash of [
+      'Digest::SHA256.hexdigest(@p)',
+      'Digest::SHA1.base64digest(@p)',
+      'scope.call_function("salted", [@p])',
+      'scope.call_function("generate", [@script, @p])',
+    ])
+      expect((await compiled(`${own} + " " + ${hash}`)).error, hash).toContain('has computed from');
   });
 
   test('a function that is repeated gets only reserved addresses', async () => {

@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 require 'delegate'
+require 'digest'
 require 'forwardable'
 require 'set'
 require_relative 'placeholder_effects'
@@ -15,7 +16,8 @@ module PuppetX
     #   md5($p)                        9e107d9d…               e4d909c2…           computed
     #   getvar('motd', $p)             Welcome!                Welcome!            not computed
     #
-    # A call with effects is never repeated. Of its new text, what looks like a hash counts as computed.
+    # A call with effects is never repeated. Of its new text, what looks like a hash counts as computed. A template with effects is not
+    # repeated either, but it may have fetched a password of its own. So the calls in it are checked, and other such text gets a warning.
     class PlaceholderComputations
       extend Forwardable
 
@@ -33,6 +35,7 @@ module PuppetX
       # Hexadecimal and Base64 text has such a change at every second or third character, and a name or a path has few.
       CHANGE_OF_KIND = /[a-z](?=[A-Z\d])|[A-Z](?=\d)|\d(?=[A-Za-z])/.freeze
       HASH_CHANGES = 4
+      DIGESTS = %w[MD5 SHA1 SHA256 SHA384 SHA512].freeze
       IPV4 = /(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)/.freeze
       # Only an ERB template with such code is rendered again.
       COMPUTING = /Digest|OpenSSL|Base64|Zlib|crypt\b|\.(?:un)?pack|function_|call_function/i.freeze
@@ -45,7 +48,11 @@ module PuppetX
 
           scope, *values = arguments
           place = "#{receiver.class.name}() at #{file}:#{line}"
-          computations.function(place, values) { |given| super(file, line, receiver, message, [scope, *given]) }
+          computations.function(place, values) do |given|
+            # A function of the legacy API bypasses PlaceholderEffects::Function.
+            PlaceholderEffects.note_function(receiver)
+            super(file, line, receiver, message, [scope, *given])
+          end
         end
       end
 
@@ -101,6 +108,11 @@ module PuppetX
           computations unless computations&.repeating?
         end
 
+        # @return [PlaceholderComputations, nil] nil unless the next call comes from the code of a template that is checked
+        def of_template
+          current if Thread.current[:futurestore_template]
+        end
+
         def observed?(receiver, message)
           message == :call && receiver.is_a?(Puppet::Pops::Functions::Function) &&
             !receiver.is_a?(Puppet::Functions::PuppetFunction) && !EVALUATING.include?(receiver.class.name) &&
@@ -109,7 +121,9 @@ module PuppetX
       end
 
       # @param tokens [PlaceholderTokens]
-      def initialize(compiler, tokens)
+      # @yieldparam source [Source] a template that may have hashed its placeholders
+      def initialize(compiler, tokens, &doubtful)
+        @doubtful = doubtful
         @compiler = compiler
         @tokens = tokens
         @values = PlaceholderValues.new { |text| search(text) }
@@ -120,6 +134,11 @@ module PuppetX
 
       def repeating?
         @repeating
+      end
+
+      # As `function`, for a call in a template's code.
+      def inner_call(name, arguments, &call)
+        function("#{name} in #{Thread.current[:futurestore_template]}", arguments, &call)
       end
 
       # Called just before an effect. One that only the repeated call has, as after a cache miss, is prevented.
@@ -141,10 +160,10 @@ module PuppetX
       # @yieldreturn the function's result
       def function(place, arguments)
         tokens = tokens_in(arguments)
-        return yield(arguments) if tokens.empty?
+        return within(nil) { yield(arguments) } if tokens.empty?
 
         given = arguments.map { |one| @values.snapshot(one) }
-        observe(-> { yield(arguments) }) do |result, repeatable|
+        observe(-> { within(nil) { yield(arguments) } }) do |result, repeatable|
           added = texts(result).reject { |text| given.any? { |one| one.texts.include?(text) } }
           next if added.empty?
 
@@ -168,18 +187,53 @@ module PuppetX
         tokens = tokens_in(inputs)
         return yield if tokens.empty? && !code.match?(/scope\s*(?:\[|\.lookupvar)/)
 
-        observe(original) do |result, repeatable|
+        observe(-> { within(place, &original) }) do |result, repeatable|
           if repeatable && !code.match?(PlaceholderEffects::RUBY)
             compare_renderings(result, source, scope, Source.new(tokens, place))
           else
-            inputs += named_variables(code, scope)
-            tokens = tokens_in(inputs)
-            mark(hashes(new_runs([result], texts(inputs))), Source.new(tokens, place)) if tokens.any?
+            check_single_rendering(result, inputs + named_variables(code, scope), place)
           end
         end
       end
 
       private
+
+      # @param template [String, nil] the template whose own code the block runs
+      def within(template)
+        outer = Thread.current[:futurestore_template]
+        Thread.current[:futurestore_template] = template
+        yield
+      ensure
+        Thread.current[:futurestore_template] = outer
+      end
+
+      # The standard digests of its inputs can be recognised without a second rendering.
+      def check_single_rendering(result, inputs, place)
+        tokens = tokens_in(inputs)
+        return if tokens.empty?
+
+        known = texts(inputs)
+        runs = hashes(new_runs([result], known))
+        return if runs.empty?
+
+        lower = result.b.downcase
+        known.uniq.each do |text|
+          own = tokens_in([text])
+          mark(encodings(text).select { |one| lower.include?(one[0, MARK_SIZE].downcase) }, Source.new(own, place)) if own.any?
+        end
+        @doubtful.call(Source.new(tokens, place)) unless runs.all? { |run| source_of(run) }
+      end
+
+      # Base64 of a longer text may encode only the part before its placeholder.
+      def encodings(text)
+        digests = DIGESTS.flat_map do |name|
+          Digest.const_get(name).digest(text).then { |bytes| [bytes.unpack1('H*'), [bytes].pack('m0')] }
+        rescue StandardError
+          # FIPS mode has no MD5.
+          []
+        end
+        @tokens.originals(text).any? ? digests << [text].pack('m0') : digests
+      end
 
       # A call that has declared resources is not checked.
       # @yieldparam repeatable [Boolean] whether the call had no known effect

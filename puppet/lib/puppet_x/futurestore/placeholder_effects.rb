@@ -12,17 +12,33 @@ module PuppetX
 
       # Prepended to Puppet::Pops::Functions::Function.
       module Function
-        def call(*)
-          PlaceholderEffects.note if FUNCTIONS.match?(self.class.name)
+        def call(scope, *values, &block)
+          template = PlaceholderComputations.of_template
+          if template && !block && PlaceholderComputations.observed?(self, :call)
+            return template.inner_call("#{self.class.name}()", values) do |given|
+              PlaceholderEffects.note_function(self)
+              super(scope, *given)
+            end
+          end
+
+          PlaceholderEffects.note_function(self)
           super
         end
       end
 
       # Prepended to the singleton class of Puppet::Util::Execution.
       module Execution
-        def execute(*)
-          PlaceholderEffects.note
-          super
+        def execute(command, *)
+          PlaceholderEffects.program(command) { super }
+        end
+      end
+
+      # Prepended to Puppet::Parser::TemplateWrapper, which is `self` in a template's code. %x calls this too.
+      module Backticks
+        private
+
+        def `(command)
+          PlaceholderEffects.program(command) { super }
         end
       end
 
@@ -30,6 +46,20 @@ module PuppetX
         def install
           Puppet::Pops::Functions::Function.prepend(Function)
           Puppet::Util::Execution.singleton_class.prepend(Execution)
+          Puppet::Parser::TemplateWrapper.prepend(Backticks)
+        end
+
+        # @yieldreturn the program's output
+        def program(command, &run)
+          template = PlaceholderComputations.of_template
+          return template.inner_call('a program', [command]) { program(command, &run) } if template
+
+          note
+          yield
+        end
+
+        def note_function(function)
+          note if FUNCTIONS.match?(function.class.name)
         end
 
         def note

@@ -56,7 +56,7 @@ module PuppetX
       def initialize(compiler)
         @compiler = compiler
         @tokens = PlaceholderTokens.new
-        @computations = PlaceholderComputations.new(compiler, @tokens) if check_hashes?
+        @computations = PlaceholderComputations.new(compiler, @tokens) { |source| warn_of(source) } if check_hashes?
         @made = {}
         @calls = {}
         @deferred = Puppet::Pops::Types::TypeFactory.deferred.implementation_class
@@ -222,6 +222,15 @@ module PuppetX
                           "the real value: #{calls.first.advice}. Use #{await} only if the module documents that this parameter " \
                           "takes a Deferred. Any other module would silently compute with the call's text, which anyone can guess. " \
                           "If the wrong text does no harm, set check_placeholder_hashes: false in #{Settings.file} on the Puppet server")
+      end
+
+      # The text itself may be a password.
+      def warn_of(source)
+        calls = @calls.values_at(*source.tokens.uniq)
+        Puppet.warning("Futurestore: cannot tell whether #{source.place} has hashed the #{calls.join(' or the ')}: its result has text " \
+                       'that looks like a hash, and a template that may have effects is not rendered again to compare. A hash of a ' \
+                       'placeholder is wrong for the real value. To have it checked, compute that text in the manifest, and pass it ' \
+                       'to the template in a variable')
       end
 
       def fail_at(place, message)
