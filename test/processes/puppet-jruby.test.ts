@@ -5,8 +5,11 @@ import { isIP } from 'node:net';
 import * as fc from 'fast-check';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { ConsoleKey, newConsoleKey } from '../../src/console/people/console-key.ts';
-import { QuestionSecret, withoutVolatileColumns } from '../../src/orchestration/puppetdb/question-secret.ts';
+import { answerRows, queryOfQuestion } from '../../src/orchestration/puppetdb/question-queries.ts';
+import { QuestionSecret } from '../../src/orchestration/puppetdb/question-secret.ts';
+import { steadySuffix, sumOfDigests } from '../../src/orchestration/reruns/index.ts';
 import { encryptQuestions } from '../../src/relay/http/questions-route.ts';
+import { factQueries, factsAt } from '../orchestration/puppetdb/support/measured-facts.ts';
 
 const key = newConsoleKey();
 const validKeys = [
@@ -28,10 +31,16 @@ const bodies = [
   '[{"numbers":[1,1.0,-0.0,1E3,0.1,9007199254740993,9223372036854775807,123456789012345678901234567890]}]',
   '[{"\\ud83d\\ude00":"\\u0000é","\\uffff":null,"\\ufffe":[null]}]',
   '[{"file":"a","line":1,"resource":"b","report_timestamp":"c","tags":["b","a"],"parameters":{"file":"kept"}}]',
+  '[{"name":["uptime"],"value":1},{"name":false,"value":{"uptime":1}},{"path":[],"value":{"uptime":1}},{"facts.":{"uptime":1}}]',
+  '[{"facts":{"href":"a","data":[1,null,{"name":"uptime","value":1}]}},{"facts":[]},{"path":["memory",0,"used"],"value":1}]',
   ...fc.sample(rows, { seed: 1, numRuns: 50 }).map((sample) => JSON.stringify(sample)),
 ];
 /** HMAC hashes a key of more than 64 bytes first. */
-const answers = bodies.map((body, index) => ({ body, id: `${index}`, secret: `é${'s'.repeat(31 + index)}` }));
+const answers = [
+  ...bodies.map((body) => ({ query: 'inventory {}', body })),
+  ...factQueries.map(({ query, rowsOf }) => ({ query, body: JSON.stringify(rowsOf(factsAt(1))) })),
+  { query: 'resources {}', body: '[{"title":"uptime"}]' },
+].map((answer, index) => ({ ...answer, id: `${index}`, secret: `é${'s'.repeat(31 + index)}` }));
 
 const equal = (name: string, value: unknown): unknown => [name, '==', value];
 const filterLabels = new Map<unknown, string>([
@@ -132,6 +141,7 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
       readonly pieces: unknown;
       readonly accepted: unknown;
       readonly observed: unknown;
+      readonly templates: unknown;
     };
 
     beforeAll(() => {
@@ -185,6 +195,15 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
       ]);
     });
 
+    test('a template with an effect is refused for the hash of a placeholder, and gets a warning for other such text', () => {
+      expect(result.templates).toEqual([
+        { isRefused: true, warnings: 0 },
+        { isRefused: true, warnings: 0 },
+        { isRefused: false, warnings: 1 },
+        { isRefused: false, warnings: 1 },
+      ]);
+    });
+
     test('no value of a placeholder can add a line, a quote, an option or a command', () => {
       expect(result.accepted).toEqual({
         word: words,
@@ -200,11 +219,18 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
     });
 
     test("the digests of PuppetDB's answers are those of the PuppetDB service", () => {
-      const expected = answers.map(({ body, id, secret }) =>
-        (JSON.parse(body) as unknown[])
-          .map((row) => new QuestionSecret(secret).rowDigest(id, withoutVolatileColumns(row)))
-          .reduce((sum, digest) => (sum + digest) % 2 ** 48, 0),
-      );
+      const expected = answers.map(({ query, body, id, secret }) => {
+        const digestOf = (key: string, understoodId: string): number => {
+          const asked = queryOfQuestion(JSON.stringify({ query }), understoodId) ?? expect.fail();
+          const found = answerRows(asked, JSON.parse(body), (row) =>
+            new QuestionSecret(secret).rowDigest(key, row),
+          );
+          return sumOfDigests(found.map(({ digest }) => digest));
+        };
+        const steadyId = id + steadySuffix;
+        const digests = { steady: digestOf(steadyId, steadyId), full: digestOf(steadyId, id) };
+        return { digest: digestOf(id, id), ...(query !== 'resources {}' && { digests }) };
+      });
       expect(result.digests).toEqual(expected);
     });
   });

@@ -2,8 +2,20 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { PuppetDb, QuestionService, readTlsFiles } from '../../src/orchestration/puppetdb/index.ts';
-import type { Source } from '../../src/orchestration/reruns/index.ts';
+import { withCertname } from '../../src/orchestration/puppetdb/added-certname.ts';
+import {
+  answerRows,
+  queryOfQuestion,
+  type QuestionQuery,
+} from '../../src/orchestration/puppetdb/question-queries.ts';
+import {
+  steadySuffix,
+  sumOfDigests,
+  type AnswerRow,
+  type Source,
+} from '../../src/orchestration/reruns/index.ts';
 import { compareFilter } from '../orchestration/puppetdb/support/filter-property.ts';
+import { factQueries, factsAt } from '../orchestration/puppetdb/support/measured-facts.ts';
 import { ServiceStore } from '../orchestration/puppetdb/support/service-store.ts';
 import { collectionOf, draftQuestion, secret } from '../orchestration/reruns/support/memory-puppet-db.ts';
 import { partsOfRun, type PlayedRun, type RunParts } from '../support/played-runs.ts';
@@ -111,5 +123,78 @@ describe.skipIf(missing !== undefined)("with Debian's PuppetDB", () => {
     expect(result.missed).toEqual([]);
     expect(result.changed).toBeGreaterThan(result.all / 50);
     expect(result.affected).toBeLessThan(result.all * 0.6);
+  });
+
+  const { signal } = new AbortController();
+  const rowsOf = async (query: QuestionQuery): Promise<readonly AnswerRow[]> =>
+    answerRows(query, await puppetDb.send({ kind: 'question', query: query.query }, signal), (row) =>
+      secret.rowDigest('id', row),
+    );
+  const digestOf = (rows: readonly AnswerRow[]): number => sumOfDigests(rows.map(({ digest }) => digest));
+
+  test('with certname added, a query returns the same rows, and each names its node', async () => {
+    const resources = [{ type: 'Member', title: 'same', exported: true, parameters: { port: 80 } }];
+    for (const node of ['twin1', 'twin2'])
+      await partsOfRun(real, node, { facts: { port: 80 }, resources }).all();
+    for (const query of [
+      'nodes[facts_environment] {}',
+      'inventory[facts] {}',
+      'inventory [ facts.port, environment ] { facts.port = 80 }',
+      'facts[value] { name = "port" order by value }',
+      'fact_contents[path, value] { certname in nodes[certname] {} }',
+      'factsets[environment] {}',
+      'resources[title, parameters] { type = "Member" }',
+      'catalogs[environment] {}',
+      'reports[status] { latest_report? = true }',
+      ['from', 'facts', ['extract', 'value', ['=', 'name', 'port']]],
+      'edges[relationship] {}',
+      'events[status] {}',
+    ]) {
+      const parsed =
+        typeof query === 'string' ? await puppetDb.send({ kind: 'parse', query }, signal) : query;
+      const extended = withCertname(query, parsed) ?? expect.fail(`${String(query)} stays as it is`);
+      const [plain, named] = [
+        await rowsOf({ query }),
+        await rowsOf({ query: extended.query, hasAddedNames: true }),
+      ];
+      expect([named.length, digestOf(named)], String(query)).toEqual([plain.length, digestOf(plain)]);
+      // The played runs have neither edges nor events.
+      if (!/^(edges|events)/.test(String(query)))
+        expect(
+          named.map(({ node }) => node),
+          String(query),
+        ).toEqual(expect.arrayContaining(['twin1', 'twin2']));
+    }
+    for (const query of [
+      'facts[count()] {}',
+      'facts[name] { group by name }',
+      'facts[name] { limit 1 }',
+      'facts[] {}',
+    ])
+      expect(
+        withCertname(query, await puppetDb.send({ kind: 'parse', query }, signal)),
+        query,
+      ).toBeUndefined();
+  });
+
+  test('new measurements change only the digests of the queries that name them', async () => {
+    const digestsAfter = async (facts: ReturnType<typeof factsAt>): Promise<readonly number[]> => {
+      await partsOfRun(real, 'measured', { facts }).all();
+      const digests: number[] = [];
+      for (const { query } of factQueries)
+        digests.push(
+          digestOf(await rowsOf(queryOfQuestion(JSON.stringify({ query }), steadySuffix) ?? expect.fail())),
+        );
+      return digests;
+    };
+    const [first, measured, resized] = [
+      await digestsAfter(factsAt(1)),
+      await digestsAfter(factsAt(2)),
+      await digestsAfter(factsAt(3, 2)),
+    ];
+    expect(factQueries.filter((_, at) => measured[at] !== first[at])).toEqual(
+      factQueries.filter(({ isNamed }) => isNamed),
+    );
+    expect(factQueries.filter((_, at) => resized[at] === measured[at])).toEqual([]);
   });
 });

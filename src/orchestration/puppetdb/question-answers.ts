@@ -2,9 +2,15 @@
 import { limits } from '../../protocol/index.ts';
 import { nextAnswer, type Answer, type AnswerRow, type PuppetDbNodes } from '../reruns/index.ts';
 import type { TrackedQuestion } from './question-mirror.ts';
+import type { QuestionQuery } from './question-queries.ts';
 
 export type QueryOutcome =
-  | { readonly kind: 'rows'; readonly rows: readonly AnswerRow[]; readonly types: readonly string[] }
+  | {
+      readonly kind: 'rows';
+      readonly query: QuestionQuery;
+      readonly rows: readonly AnswerRow[];
+      readonly types: readonly string[];
+    }
   | { readonly kind: 'failed'; readonly problem: string };
 
 const recordBytesMax = limits.valueBytesMax - 1024;
@@ -37,6 +43,8 @@ export const answerFrom = (
       isCompact,
       rows: outcome.rows,
       earlierRows: question.rows,
+      ...(outcome.query.hasAddedNames && { hasAddedNames: true as const }),
+      ...(outcome.query.measurements && { omitsMeasurements: true as const }),
     };
     const answer = nextAnswer(stored, result);
     if (answer.sources === stored?.sources || fits(answer)) return answer;
@@ -44,11 +52,20 @@ export const answerFrom = (
   return failure('its answer comes from more nodes than can be stored');
 };
 
-const summaryOf = ({ problem, types, anonymousRows, duplicates }: Answer): string =>
+const summaryOf = ({
+  problem,
+  types,
+  anonymousRows,
+  hasAddedNames,
+  omitsMeasurements,
+  duplicates,
+}: Answer): string =>
   JSON.stringify([
     problem,
     types,
     anonymousRows,
+    hasAddedNames,
+    omitsMeasurements,
     duplicates?.map(({ resource, producers }) => [resource, producers]),
   ]);
 

@@ -17,8 +17,8 @@ export interface StoredAnswer {
 export interface TrackedQuestion {
   readonly id: string;
   readonly label: string;
-  /** Undefined if the question cannot be decrypted. */
-  readonly query: QuestionQuery | undefined;
+  /** Undefined if the question cannot be decrypted. It may gain the column `certname` once it is parsed. */
+  query: QuestionQuery | undefined;
   /** When it was last written before this service saw it, in cluster time. */
   readonly storedAtMs: number;
   /** The stored answer is too old unless it dates from this cluster time or later. */
@@ -119,7 +119,7 @@ export class QuestionMirror {
     if (!parsed.ok) return;
     const { label, encrypted, afterMs } = parsed.value;
     const text = existing === undefined ? this.#secret.decrypt(id, encrypted) : undefined;
-    const query = text === undefined ? undefined : queryOfQuestion(text);
+    const query = text === undefined ? undefined : queryOfQuestion(text, id);
     const question = existing ?? {
       id,
       label,

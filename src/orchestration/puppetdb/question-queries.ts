@@ -6,8 +6,9 @@
  * It is recorded as JSON: `{type, filter}` for a collection, or `{query}`. If the digests of its rows change, the catalog is outdated.
  */
 import { isObject } from '../../lib/values/index.ts';
-import type { AnswerRow } from '../reruns/index.ts';
+import { steadySuffix, type AnswerRow } from '../reruns/index.ts';
 import { PuppetDbError } from './connection.ts';
+import { Measurements } from './measurements.ts';
 import { withoutVolatileColumns } from './question-secret.ts';
 
 export type PuppetDbRequest =
@@ -27,6 +28,10 @@ export interface QuestionQuery {
   readonly query: unknown;
   /** The resource type, for a collection. */
   readonly type?: string;
+  /** For a steady question: what its digests omit. */
+  readonly measurements?: Measurements;
+  /** The service has added the column `certname`, which the compilation did not get. */
+  readonly hasAddedNames?: true;
 }
 
 /**
@@ -51,11 +56,13 @@ const exportsQuery = (fields: readonly string[], conditions: readonly unknown[])
  * Undefined if this version cannot read the question. The query for a collection includes the collecting node's own exports, so that all
  * nodes with that collection share one query.
  */
-export const queryOfQuestion = (text: string): QuestionQuery | undefined => {
+export const queryOfQuestion = (text: string, id = ''): QuestionQuery | undefined => {
   try {
     const { query, type, filter = null } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     const isCollection = typeof type === 'string';
-    if (!isCollection) return query === undefined ? undefined : { query };
+    if (!isCollection && query === undefined) return undefined;
+    if (!isCollection)
+      return { query, ...(id.endsWith(steadySuffix) && { measurements: new Measurements(query) }) };
     const conditions: unknown[] = [['=', 'type', type]];
     if (filter !== null) conditions.push(expressionOf(filter));
     return { type, query: exportsQuery(['certname', 'type', 'title', 'parameters'], conditions) };
@@ -83,14 +90,17 @@ export const isAmong = (nodes: readonly string[]): unknown => ['in', 'certname',
 
 /** Hashes each row, without columns such as timestamps. The hashed data must match `question.rb`, which hashes what the compilation saw. */
 export const answerRows = (
-  { type }: QuestionQuery,
+  { type, measurements, hasAddedNames }: QuestionQuery,
   response: unknown,
   digestOf: (row: unknown) => number,
 ): readonly AnswerRow[] =>
   objectsIn(response).map((row) => {
     const { certname, title, parameters } = row;
     const node = typeof certname === 'string' ? certname : '';
-    if (type === undefined) return { node, digest: digestOf(withoutVolatileColumns(row)) };
+    if (type === undefined) {
+      const selected = withoutVolatileColumns(hasAddedNames ? { ...row, certname: null } : row);
+      return { node, digest: digestOf(measurements?.removeFrom(selected) ?? selected) };
+    }
     const digest = digestOf([`${node}|${type}|${String(title)}`, parameters ?? {}]);
     return { node, digest, resource: `${type}[${String(title)}]` };
   });

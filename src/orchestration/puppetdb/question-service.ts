@@ -23,6 +23,7 @@ import {
 } from '../../protocol/keys/index.ts';
 import { recordWrite, withProducerRun } from '../reruns/index.ts';
 import { ActivityPoll, type Activity } from './activity.ts';
+import { withCertname } from './added-certname.ts';
 import { PuppetDbError } from './connection.ts';
 import { trialOf, withheldEvidence, type NodeRuns } from './node-runs.ts';
 import { pollIntervalMs, type PollCost } from './poll-interval.ts';
@@ -33,7 +34,7 @@ import { HealthReporter, type Health } from './question-health.ts';
 import { QuestionMirror, type StoredAnswer, type TrackedQuestion } from './question-mirror.ts';
 import { answerRows, typesInResponse, type SendRequest } from './question-queries.ts';
 import { QuestionQueue, slowMs, type Lane } from './question-queue.ts';
-import { analyse, type Analysis } from './question-scans.ts';
+import { analyse } from './question-scans.ts';
 import type { QuestionSecret } from './question-secret.ts';
 import { isHarmless } from './store-writes.ts';
 import { UsualEnvironments } from './usual-environments.ts';
@@ -186,14 +187,19 @@ export class QuestionService {
     const answer = this.#mirror.answers.get(question.id)?.answer;
     const query = question.query?.query;
     if (isNew && typeof query === 'string') this.#unparsed.add(question);
-    else if (isNew && query !== undefined) this.#register(question, analyse(query));
+    else if (isNew && query !== undefined) this.#register(question, query);
     if (isNew || (answer === undefined && !this.#attempts.has(question)))
       this.#queue.add(question, 'first', { isOutdated: answer !== undefined });
     const answeredAtMs = Math.max(answer?.asOfMs ?? 0, this.#attempts.get(question)?.asOfMs ?? 0);
     if (answeredAtMs < question.afterMs) this.#queue.add(question, 'requested', { isOutdated: false });
   }
 
-  #register(question: TrackedQuestion, analysis: Analysis): void {
+  /** `parsed`: the query as an array, or in PQL if PuppetDB has failed to parse it. */
+  #register(question: TrackedQuestion, parsed: unknown): void {
+    const extended = withCertname(question.query?.query, parsed);
+    if (extended !== undefined)
+      question.query = { ...question.query, query: extended.query, hasAddedNames: true };
+    const analysis = analyse(extended?.parsed ?? parsed);
     question.analysis = analysis;
     if (this.#mirror.questions.get(question.id) === question) this.#filter.add(question, analysis);
   }
@@ -201,7 +207,10 @@ export class QuestionService {
   #mayHaveRows(question: TrackedQuestion, node: string): boolean {
     if (this.#attempts.has(question)) return true;
     const sources = this.#mirror.answers.get(question.id)?.answer?.sources ?? [];
-    return question.rows?.some((row) => row.node === node) ?? sources.some(({ name }) => name === node);
+    return (
+      question.rows?.some((row) => row.node === node) ??
+      sources.some(({ name }) => name === node || name === '')
+    );
   }
 
   /** Parses ahead of the queue, so that after a restart a changed question can overtake those that only await their first check. */
@@ -219,11 +228,11 @@ export class QuestionService {
     if (typeof query !== 'string' || isParsed()) return;
     try {
       const parsed = await this.#options.send({ kind: 'parse', query }, signal);
-      if (!isParsed()) this.#register(question, analyse(parsed));
+      if (!isParsed()) this.#register(question, parsed);
       question.isParsed = true;
     } catch (error) {
       if (!(error instanceof PuppetDbError)) throw error;
-      if (question.analysis === undefined) this.#register(question, analyse(query));
+      if (question.analysis === undefined) this.#register(question, query);
     }
   }
 
@@ -279,9 +288,9 @@ export class QuestionService {
   async #ask(attempt: Attempt, signal: AbortSignal): Promise<QueryOutcome> {
     const { send, secret, monotonicMs } = this.#options;
     const { question } = attempt;
+    await this.#parse(question, signal);
     const { id, query } = question;
     if (query === undefined) return { kind: 'failed', problem: wrongSecretProblem };
-    await this.#parse(question, signal);
     await this.#awaitRate(signal);
     const sentAtMs = monotonicMs();
     attempt.sentAtMs = sentAtMs;
@@ -292,6 +301,7 @@ export class QuestionService {
       const rows = answerRows(query, response, (row) => secret.rowDigest(id, row));
       return {
         kind: 'rows',
+        query,
         rows,
         types: [...(question.analysis?.types ?? []), ...typesInResponse(response)],
       };

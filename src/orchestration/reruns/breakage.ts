@@ -16,6 +16,7 @@ import {
 import { hasSucceeded } from './puppet-runs.ts';
 import { hasNewCatalog, type Draft, type Input, type RunReport } from './records.ts';
 import type { RerunSite, SiteNode, StoredDraft, StoredRun } from './site.ts';
+import { fittedInput } from './steady-questions.ts';
 
 const errorLengthMax = 400;
 const lesserMax = 5;
@@ -80,7 +81,10 @@ const readingsOf = (
   read: readonly Input[],
 ): readonly Reading[] => {
   const digests = new Map(
-    read.toReversed().flatMap(({ name, digest }) => (digest < 0 ? [] : [[name, digest] as const])),
+    read
+      .map((input) => fittedInput(site, input))
+      .toReversed()
+      .flatMap(({ name, digest }) => (digest < 0 ? [] : [[name, digest] as const])),
   );
   const [changed, unknown]: [Reading[], Reading[]] = [[], []];
   for (const { kind, name, digest } of asApplied(before).inputs) {

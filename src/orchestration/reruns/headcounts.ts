@@ -27,6 +27,8 @@ const notableGrowth = 1.05;
 /** The headcount of PuppetDB as a whole. It protects inputs that have a single producer. */
 export const allNodes = '';
 
+type Counted = Pick<Headcount, 'name' | 'isOfAddedNames'>;
+
 /** One member can have several keys. */
 const memberOf = ({ name, producer }: KeySource): string =>
   nodeOfKey(name) ?? (name.split('/').includes(producer) ? producer : name);
@@ -46,8 +48,21 @@ const isPresent = ({ digest }: Source): boolean => digest !== absentDigest;
 const patternCount = (present: PresentInput): number =>
   cachedCount(present, present.updates, () => new Set(present.keys.filter(isPresent).map(memberOf)).size);
 
-/** Undefined if there is no reliable answer. Rows that name no node each count as a producer. */
-const presentCount = (site: RerunSite, node: string, name: string): number | undefined => {
+/** The kind of headcount that the input's present answer gives. */
+const kindOfCount = (site: RerunSite, name: string): Counted => ({
+  name,
+  isOfAddedNames: site.answers.get(name)?.hasAddedNames,
+});
+
+/**
+ * Undefined if there is no reliable answer. Rows that name no node each count as a producer. So do those with added names if the headcount
+ * is from before the service added them: 30 rows that turn out to come from 3 nodes are no loss.
+ */
+const presentCount = (
+  site: RerunSite,
+  node: string,
+  { name, isOfAddedNames }: Counted,
+): number | undefined => {
   if (name === allNodes) return site.activeNodeCount;
   const answer = site.answers.get(name);
   if (answer === undefined) {
@@ -62,6 +77,7 @@ const presentCount = (site: RerunSite, node: string, name: string): number | und
     0,
     () => answer.sources.filter((one) => one.name !== '' && isPresent(one)).length,
   );
+  if (isOfAddedNames && answer.hasAddedNames) return named;
   const hasOwnExports = (answer.digestByNode?.get(node) ?? absentDigest) !== absentDigest;
   return named + (answer.anonymousRows ?? 0) - (hasOwnExports ? 1 : 0);
 };
@@ -91,7 +107,7 @@ export const isCompiledAfter = ({ draft }: NodeState, atMs = Infinity): boolean 
   draft.atMs > atMs + compilationMsMax;
 
 export const areProducersBack = (site: RerunSite, node: string, held: Headcount): boolean =>
-  !isMassLoss(held, presentCount(site, node, held.name) ?? 0);
+  !isMassLoss(held, presentCount(site, node, held) ?? 0);
 
 /** The headcount of an input that the node has not applied as it is now. */
 const afterChange = (old: Headcount, present: number, nowMs: number): Headcount => {
@@ -138,8 +154,10 @@ interface Subject {
 /** Deleted keys and rows without a node do not show afterwards how many a run has read, so that is noted while it lasts. */
 const withRunNoted = (site: RerunSite, headcount: Headcount, present: number): Headcount => {
   const { name, count, isHeld, duringRun = isHeld ? 0 : count } = headcount;
+  const answer = site.answers.get(name);
   const leavesNoTrace =
-    name !== allNodes && (!site.answers.has(name) || site.answers.get(name)?.anonymousRows !== undefined);
+    name !== allNodes &&
+    (answer === undefined || (answer.anonymousRows !== undefined && !answer.hasAddedNames));
   const isNotable = isHeld === true || leavesNoTrace || present > notableGrowth * duringRun;
   return isNotable && present > duringRun && present >= lossMin
     ? { ...headcount, duringRun: present }
@@ -154,11 +172,13 @@ const updated = (
   const headcounts = new Map(state.headcounts?.map((headcount) => [headcount.name, headcount]));
   let hasChanged = false;
   const update = (name: string, next: (old: Headcount | undefined, present: number) => Headcount): void => {
-    const present = presentCount(site, node, name);
-    if (present === undefined) return;
     const old = headcounts.get(name);
-    const headcount =
-      run === 'running' ? withRunNoted(site, next(old, present), present) : next(old, present);
+    const counted = old ?? kindOfCount(site, name);
+    const present = presentCount(site, node, counted);
+    if (present === undefined) return;
+    const found = run === 'running' ? withRunNoted(site, next(old, present), present) : next(old, present);
+    const { isOfAddedNames } = counted;
+    const headcount = found.isOfAddedNames === isOfAddedNames ? found : { ...found, isOfAddedNames };
     const kept =
       baselineOf(headcount) >= lossMin || headcount.duringRun !== undefined ? headcount : undefined;
     if (kept === old) return;
@@ -166,7 +186,15 @@ const updated = (
     if (kept === undefined) headcounts.delete(name);
     else headcounts.set(name, kept);
   };
-  for (const input of state.inputs)
+  for (const input of state.inputs) {
+    const stored = headcounts.get(input.name);
+    if (stored !== undefined && stored.isOfAddedNames !== kindOfCount(site, input.name).isOfAddedNames) {
+      const isApplied = input.digest === presentDigest(site, node, input);
+      // An older service has taken over, whose rows cannot show that the nodes are back.
+      if (!isApplied && stored.isOfAddedNames && stored.isHeld) continue;
+      if (isApplied && run !== 'running' && nowMs >= (stored.peak?.untilMs ?? 0))
+        hasChanged = headcounts.delete(input.name);
+    }
     if (input.kind !== 'key')
       update(input.name, (old, present) => {
         const { name } = input;
@@ -180,6 +208,7 @@ const updated = (
         const count = Math.max(old?.count ?? 0, present + netDepartures(change, state));
         return afterChange({ ...old, name, count }, present, nowMs);
       });
+  }
   if (state.inputs.some(({ kind }) => kind === 'question'))
     update(allNodes, (old, present) => {
       const fresh = { name: allNodes, count: present };
@@ -228,12 +257,12 @@ export const headcountsAfterRun = (
   const headcounts = (state.headcounts ?? [])
     .filter(({ name }) => names.has(name))
     .map(({ duringRun = 0, ...old }): Headcount => {
-      const { name, isHeld, heldAtMs } = old;
+      const { name, isHeld, heldAtMs, isOfAddedNames } = old;
       // While the service is down, the producers may have returned unseen. Only the run's digest then shows that it has applied the loss.
       const isWatched = site.puppetDbProblem === undefined || (name !== allNodes && !site.answers.has(name));
-      if (isWatched && isCompiledAfter(state, heldAtMs)) return { name, count: duringRun };
+      if (isWatched && isCompiledAfter(state, heldAtMs)) return { name, count: duringRun, isOfAddedNames };
       const count = Math.max(old.count, duringRun);
-      return isRerun || isHeld ? { ...old, count } : { name, count };
+      return isRerun || isHeld ? { ...old, count } : { name, count, isOfAddedNames };
     });
   const findings = unappliedFindings(site, node, state);
   return updated(site, { node, state: { ...state, headcounts }, findings, run: 'ended' }, nowMs);
@@ -249,7 +278,7 @@ export const massLossText = (
   const loss = held.find(({ name }) => name !== allNodes) ?? held[0];
   if (loss === undefined) return undefined;
   const { name } = loss;
-  const present = presentCount(site, node, name) ?? 'an unknown number';
+  const present = presentCount(site, node, loss) ?? 'an unknown number';
   if (name === allNodes) return `PuppetDB has ${present} of its ${baselineOf(loss)} active nodes left`;
   const label = labelOf(site, { kind: site.questions.has(name) ? 'question' : 'pattern', name });
   return `${label} has ${present} of its ${baselineOf(loss)} producers left`;

@@ -24,7 +24,10 @@ export interface ProducerRun {
   readonly run?: Source['run'] | undefined;
 }
 
-interface QueryResult extends Pick<Answer, 'asOfMs' | 'isCollection' | 'types'> {
+interface QueryResult extends Pick<
+  Answer,
+  'asOfMs' | 'isCollection' | 'types' | 'hasAddedNames' | 'omitsMeasurements'
+> {
   readonly rows: readonly AnswerRow[];
   /** The rows that the query returned last time. They are kept only in memory, and so are undefined after a restart. */
   readonly earlierRows: readonly AnswerRow[] | undefined;
@@ -176,17 +179,45 @@ const nextSources = (stored: Answer | undefined, result: QueryResult): readonly 
   );
 };
 
+/**
+ * The stored answer of an earlier release has all rows in one source without a name. If that were simply replaced, each node would seem to
+ * have joined, and the holds on that source would end. So the names appear only with a change whose producer can be told, outside a trial.
+ * Returns the answer with a source for each node, or undefined while the rows must stay without names.
+ */
+const withNames = (stored: Answer, { rows, earlierRows }: QueryResult): Answer | undefined => {
+  const anonymous = stored.sources.find(({ name }) => name === '');
+  if (anonymous === undefined || (anonymous.digest === digestOfNoRows && !anonymous.trial)) return stored;
+  const isKnown = earlierRows !== undefined && digestOf(earlierRows) === anonymous.digest;
+  if (!isKnown || anonymous.trial !== undefined || digestOf(rows) === anonymous.digest) return undefined;
+  const sources = [...byNode(earlierRows)].map(([name, own]) => ({
+    name,
+    digest: digestOf(own),
+    previous: digestOfNoRows,
+    atMs: 0,
+  }));
+  return { ...stored, sources };
+};
+
 /** Builds the next answer. If no source has changed, its `sources` is the stored array itself, so callers can compare by identity. */
 export const nextAnswer = (stored: Answer | undefined, result: QueryResult): Answer => {
-  const { asOfMs, isCollection, types, rows } = result;
-  const anonymousRows = rows.filter(({ node }) => node === '').length;
+  const { asOfMs, isCollection, types, rows, hasAddedNames, omitsMeasurements } = result;
+  const before = hasAddedNames && stored ? withNames(stored, result) : stored;
+  if (before === undefined && stored !== undefined) {
+    const { hasAddedNames: _hasAddedNames, ...rest } = result;
+    return nextAnswer(stored, { ...rest, rows: rows.map(({ digest }) => ({ node: '', digest })) });
+  }
+  const anonymousRows = hasAddedNames
+    ? rows.length - byNode(rows).size
+    : rows.filter(({ node }) => node === '').length;
   const duplicates = duplicatesIn(rows);
   return {
     asOfMs,
     isCollection,
-    sources: nextSources(stored, result),
+    sources: nextSources(before, result),
     ...(types !== undefined && { types }),
     ...(anonymousRows > 0 && { anonymousRows }),
+    ...(hasAddedNames && { hasAddedNames }),
+    ...(omitsMeasurements && { omitsMeasurements }),
     ...(duplicates.length > 0 && { duplicates }),
   };
 };

@@ -31,6 +31,7 @@ import {
   type StoredDraft,
   type StoredRun,
 } from './site.ts';
+import { fittedInput, hasUnfittedInputs, withFittedInputs } from './steady-questions.ts';
 
 /** Whether the client that reported a run may read an input. A rerun must not reveal to it when a hidden key changes. */
 export type MayRead = (run: StoredRun) => (input: Input) => boolean;
@@ -96,6 +97,7 @@ export const isStateBehind = (site: RerunSite, node: SiteNode): boolean =>
   hasNewRun(node) ||
   hasNewNoopRun(node) ||
   hasRerunEnded(site, node) ||
+  hasUnfittedInputs(site, node.state) ||
   newlyVanishedAtMs(node) !== undefined;
 
 export const nextState = (
@@ -104,6 +106,8 @@ export const nextState = (
   mayRead: MayRead,
   nowMs: number,
 ): NodeState | undefined => {
+  if (node.state !== undefined && hasUnfittedInputs(site, node.state))
+    return withFittedInputs(site, node.state);
   if (node.state !== undefined && hasNewNoopRun(node)) return { ...node.state, hold: 'noop' };
   let { state } = node;
   // Reports can arrive together after an outage, and a later run does not repeat a failed restart. So each is recorded in turn.
@@ -203,13 +207,15 @@ const appliedIds = (applied: readonly Cause[]): NodeState['applied'] => {
 /** Removes duplicates. An input that was read several times keeps the digest of the first value. */
 const distinct = (inputs: readonly Input[]): readonly Input[] => {
   const first = new Map<string, Input>();
-  for (const { kind, name, digest } of inputs)
-    if (!first.has(`${kind} ${name}`)) first.set(`${kind} ${name}`, { kind, name, digest });
+  for (const { kind, name, digest, digests } of inputs)
+    if (!first.has(`${kind} ${name}`))
+      first.set(`${kind} ${name}`, { kind, name, digest, ...(digests && { digests }) });
   return [...first.values()];
 };
 
 /** The inputs that the compiler and the agent have read for a run, and whether they can be used for reruns. */
 const inputsOf = (
+  site: RerunSite,
   run: StoredRun,
   draft: Draft,
   before: NodeState,
@@ -218,7 +224,8 @@ const inputsOf = (
   // If the compiler could not record all of its PuppetDB queries, those of the earlier run are kept.
   const keptQueries =
     draft.missed_queries === true ? before.inputs.filter(({ kind }) => kind === 'question') : [];
-  const inputs = distinct([...draft.inputs, ...(run.inputs ?? []), ...keptQueries]);
+  const compiled = draft.inputs.map((input) => fittedInput(site, input));
+  const inputs = distinct([...compiled, ...(run.inputs ?? []), ...keptQueries]);
   const areUsable =
     run.inputs?.every(mayRead(run)) === true && JSON.stringify(inputs).length <= inputBytesMax;
   return { inputs, areUsable };
@@ -292,7 +299,7 @@ const afterRun = (
     return { ...recorded, extraRun: undefined, hold };
   }
 
-  const { inputs, areUsable } = inputsOf(run, draft.content, before, mayRead);
+  const { inputs, areUsable } = inputsOf(site, run, draft.content, before, mayRead);
   const isUpToDate = inputs.every((input) => input.digest === presentDigest(site, name, input));
   const rerun = rerunAt(before, run.atMs);
   // A rerun that no changed input has caused is an extra run, and never leads to another.

@@ -14,7 +14,7 @@ import {
   wholeNumber,
 } from '../../protocol/schemas/index.ts';
 import { yesOrNo } from '../../protocol/schemas/index.ts';
-import { pattern, recordReader, type Input } from './records.ts';
+import { pattern, recordReader, steadyDigests, type Input } from './records.ts';
 
 export interface Rerun {
   /** The id of the plan run that carries out the rerun. */
@@ -105,6 +105,8 @@ export interface Headcount {
   readonly heldAtMs?: number | undefined;
   /** The most producers that the Puppet run in progress may have read. */
   readonly duringRun?: number | undefined;
+  /** It was taken from an answer with `hasAddedNames`, and counts nodes. Without that, each row of such a query counts. */
+  readonly isOfAddedNames?: true | undefined;
 }
 
 export interface NodeState {
@@ -187,7 +189,7 @@ const whole = wholeNumber(0);
 const failures = object({ count: whole, resources: list(whole) });
 // Keys and the IDs of questions are valid patterns too.
 const inputName = { kind: oneOf(['key', 'pattern', 'question']), name: pattern };
-const inputs = list(object({ ...inputName, digest }));
+const inputs = list(object({ ...inputName, digest, digests: steadyDigests }));
 const breakage = object({
   inputs: optional(list(object({ ...inputName, before: optional(digest), read: optional(digest) }))),
   sinceMs: optional(whole),
@@ -234,6 +236,7 @@ export const readNodeState = recordReader<NodeState>(
           isHeld: flag,
           heldAtMs: optional(whole),
           duringRun: optional(whole),
+          isOfAddedNames: flag,
         }),
       ),
     ),

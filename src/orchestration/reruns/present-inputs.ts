@@ -147,6 +147,7 @@ export class PresentInputs {
   #retain(node: string, input: Input): Input {
     const present = this.get(input) ?? this.#add(input);
     present.consumers.add(node);
+    if (input.digests !== undefined) return input;
     if (present.retained?.digest !== input.digest)
       present.retained = { kind: present.kind, name: present.name, digest: input.digest };
     return present.retained;

@@ -35,7 +35,15 @@ export interface Input {
   readonly name: string;
   /** -1 if the read failed. */
   readonly digest: number;
+  /** For a steady question whose rows have measurements: without and with those. `digest` is one of the two. */
+  readonly digests?: { readonly steady: number; readonly full: number } | undefined;
 }
+
+/**
+ * Turns a question's ID into that of its steady form (`steady-questions.ts`). Older services still decrypt it, since they read an ID as
+ * hexadecimal up to the first other character.
+ */
+export const steadySuffix = '-steady';
 
 /** The inputs of one compilation. They apply once the node reports a Puppet run with that catalog. */
 export interface Draft {
@@ -129,8 +137,12 @@ export interface Answer {
   readonly problem?: string;
   /** The resource types that the question asks for. */
   readonly types?: readonly string[];
-  /** How many rows name no node. */
+  /** How many rows name no node. With `hasAddedNames`: how many more rows than producers there are. */
   readonly anonymousRows?: number;
+  /** The query does not select `certname`, but the service has. Earlier releases have counted each of these rows as a producer. */
+  readonly hasAddedNames?: true;
+  /** The service knows steady questions, and this is one. */
+  readonly omitsMeasurements?: true;
   /** The first few resources that several nodes export under one title. */
   readonly duplicates?: readonly { readonly resource: string; readonly producers: readonly string[] }[];
 }
@@ -176,12 +188,14 @@ const patternInput = converted(object({ pattern, digest }), (fields): Input => (
   digest: fields.digest,
 }));
 const keyOrPatternInput = byMember('key', (key) => (key === undefined ? patternInput : keyInput));
+export const steadyDigests = optional(object({ steady: digest, full: digest }));
 const questionInput = converted(
-  object({ question: segment, digest, label: text, encrypted: text }),
-  ({ label, encrypted, ...fields }): Draft['inputs'][number] => ({
+  object({ question: segment, digest, digests: steadyDigests, label: text, encrypted: text }),
+  ({ label, encrypted, digests, ...fields }): Draft['inputs'][number] => ({
     kind: 'question',
-    name: fields.question,
-    digest: fields.digest,
+    name: digests === undefined ? fields.question : fields.question + steadySuffix,
+    digest: digests?.full ?? fields.digest,
+    ...(digests?.steady !== digests?.full && { digests }),
     question: { label, encrypted },
   }),
 );
@@ -253,6 +267,8 @@ export const readAnswer = recordReader<Answer>(
     problem: optional(text),
     types: optional(list(text)),
     anonymousRows: optional(whole),
+    hasAddedNames: flag,
+    omitsMeasurements: flag,
     duplicates: optional(list(object({ resource: text, producers: list(text) }))),
   }),
 );

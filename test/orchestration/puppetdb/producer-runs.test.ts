@@ -10,8 +10,13 @@ const members = collectionOf('Member');
 const ports = draftQuestion('a query', {
   query: ['from', 'inventory', ['extract', ['certname', 'facts.port']]],
 });
+/** Groups cannot name a node. */
 const values = draftQuestion('a query', {
-  query: ['from', 'resources', ['extract', ['parameters'], ['=', 'type', 'Member']]],
+  query: [
+    'from',
+    'resources',
+    ['extract', ['parameters'], ['=', 'type', 'Member'], ['group_by', 'parameters']],
+  ],
 });
 const noop = { noop: true };
 const feature = { environment: 'feature' };

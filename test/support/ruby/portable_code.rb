@@ -1,6 +1,7 @@
 # Runs the module's code that must give the same results in Ruby and in a Puppet server's JRuby. It reads JSON and prints JSON.
 # Puppet itself is not loaded, which would take JRuby half a minute.
 require 'digest'
+require 'erb'
 require 'json'
 
 module Puppet
@@ -46,9 +47,9 @@ rescue Puppet::ParseError
   nil
 end
 digests = request['answers'].map do |answer|
-  question = PuppetX::Futurestore::Question.query('nodes {}', [])
+  question = PuppetX::Futurestore::Question.query(answer['query'], [])
   question.answered(200, answer['body'].b)
-  question.digest(answer['id'], answer['secret'])
+  question.digests(answer['id'], answer['secret'])
 end
 labels = request['filters'].map { |filter| PuppetX::Futurestore::Question.collection('Member', filter).label } +
          request['stacks'].map { |stack| PuppetX::Futurestore::Question.query('nodes {}', stack).label }
@@ -74,5 +75,29 @@ observed = [[v4, false], [v6, false], [token, true]].map do |placeholder, effect
   end
   { repeatedWith: calls.drop(1), computed: result.split.map { |text| !computations.source_of(text).nil? } }
 end
-puts JSON.generate(observed: observed, placeholders: placeholders, pieces: pieces, unnoticed: unnoticed, mistaken: mistaken, accepted: accepted,
+wrapper = Class.new do
+  prepend PuppetX::Futurestore::PlaceholderEffects::Backticks
+
+  def render(source, value)
+    @value = value
+    ERB.new(source).result(binding)
+  end
+end
+scope = Class.new { define_method(:to_hash) { { 'value' => host } } }.new
+codes = <<~'ERB'.lines(chomp: true)
+  `echo #{@value} | sha256sum`
+  `true` + Digest::SHA384.base64digest(@value)
+  %x(echo other | sha256sum)
+  "`#{Digest::MD5.hexdigest('other')}`"
+ERB
+templates = codes.map do |code|
+  warnings = 0
+  checks = PuppetX::Futurestore::PlaceholderComputations.new(Struct.new(:resources).new([]), tokens) { warnings += 1 }
+  PuppetX::Futurestore::PlaceholderComputations.define_singleton_method(:of_compilation) { checks }
+  source = "<%= Digest && @value %> <%= #{code} %>"
+  result = checks.template('a template', source, scope) { wrapper.new.render(source, host) }
+  { isRefused: !checks.source_of(result).nil?, warnings: warnings }
+end
+puts JSON.generate(observed: observed, templates: templates,
+                   placeholders: placeholders, pieces: pieces, unnoticed: unnoticed, mistaken: mistaken, accepted: accepted,
                    keySets: key_sets, digests: digests, labels: labels)

@@ -53,7 +53,7 @@ module PuppetX
 
         encrypted = relay.patiently { relay.encrypt_questions(@secret, @questions.map(&:text)) }
         @questions.zip(encrypted).map do |question, input|
-          input.merge('digest' => question.digest(input['question'], @secret), 'label' => question.label)
+          input.merge(question.digests(input['question'], @secret), 'label' => question.label)
         end
       end
 

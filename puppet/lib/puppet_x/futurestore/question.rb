@@ -3,6 +3,7 @@
 require 'digest'
 require 'json'
 require_relative 'inputs'
+require_relative 'measurements'
 require_relative 'question_labels'
 
 module PuppetX
@@ -13,6 +14,9 @@ module PuppetX
       # These change in idle runs, or when lines of a manifest move.
       VOLATILE_COLUMN = /\A(file|line|resource|producer|latest_report_hash|latest_report_job_id|(\w+_)?timestamp)\z/.freeze
       SHA256_BLOCK_BYTES = 64
+      # Every query that can return facts has one of these in its text.
+      ABOUT_FACTS = /fact|inventory/.freeze
+      STEADY_SUFFIX = '-steady'
 
       def self.collection(type, filter)
         new({ 'type' => type, 'filter' => filter }, QuestionLabels.collection(type, filter))
@@ -49,17 +53,26 @@ module PuppetX
       end
 
       # @param id [String] from the relay
-      def digest(id, secret)
-        return Inputs::UNANSWERED unless @status == 200
+      # @return [Hash] fields of the draft's input. src/orchestration/reruns/steady-questions.ts explains why there are several
+      def digests(id, secret)
+        found = rows
+        full = found&.map { |row| canonical(row) }
+        fields = { 'digest' => sum(full, id, secret) }
+        return fields if @is_collection || !ABOUT_FACTS.match?(@text)
 
-        inner, outer = hmac_pads(secret)
-        Inputs.sum(rows.map { |row| Digest::SHA256.digest(outer + Digest::SHA256.digest(inner + "row:#{id}:#{canonical(row)}".b)) })
-      rescue JSON::ParserError
-        # PuppetDB streams its responses, so one can break off after the status.
-        Inputs::UNANSWERED
+        measurements = Measurements.new(JSON.parse(@text, max_nesting: false)['query'])
+        steady = found&.map { |row| canonical(measurements.remove_from(row)) }
+        fields.merge('digests' => { 'steady' => steady, 'full' => full }.transform_values { |texts| sum(texts, id + STEADY_SUFFIX, secret) })
       end
 
       private
+
+      def sum(texts, id, secret)
+        return Inputs::UNANSWERED unless texts
+
+        inner, outer = hmac_pads(secret)
+        Inputs.sum(texts.map { |text| Digest::SHA256.digest(outer + Digest::SHA256.digest(inner + "row:#{id}:#{text}".b)) })
+      end
 
       # RFC 2104, without OpenSSL, which differs in JRuby.
       def hmac_pads(secret)
@@ -67,10 +80,16 @@ module PuppetX
         [0x36, 0x5c].map { |pad| key.ljust(SHA256_BLOCK_BYTES, "\0").bytes.map { |byte| byte ^ pad }.pack('C*') }
       end
 
+      # @return [Array, nil] nil without an answer
       def rows
+        return unless @status == 200
+
         JSON.parse(@body.dup.force_encoding('UTF-8'), max_nesting: false).map do |row|
           @is_collection ? [row.values_at('certname', 'type', 'title').join('|'), row['parameters'] || {}] : stable(row)
         end
+      rescue JSON::ParserError
+        # PuppetDB streams its responses, so one can break off after the status.
+        nil
       end
 
       def stable(row)

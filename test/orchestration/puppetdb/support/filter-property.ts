@@ -1,6 +1,7 @@
 /** Compares the filter of the question service with a real PuppetDB: after every step, all questions are asked. */
 import * as fc from 'fast-check';
 import { ActivityPoll } from '../../../../src/orchestration/puppetdb/activity.ts';
+import { withCertname } from '../../../../src/orchestration/puppetdb/added-certname.ts';
 import { PuppetDbError } from '../../../../src/orchestration/puppetdb/connection.ts';
 import type { PuppetDb } from '../../../../src/orchestration/puppetdb/index.ts';
 import { QuestionFilter } from '../../../../src/orchestration/puppetdb/question-filter.ts';
@@ -60,14 +61,15 @@ export const compareFilter = async (
     const query = queryOfQuestion(JSON.stringify(recorded)) as QuestionQuery;
     const text = query.query;
     try {
-      const question: Question = { query, rows: undefined };
-      filter.add(
-        question,
-        analyse(
-          typeof text === 'string' ? await puppetDb.send({ kind: 'parse', query: text }, signal) : text,
-        ),
-      );
-      question.rows = await ask(query);
+      const parsed =
+        typeof text === 'string' ? await puppetDb.send({ kind: 'parse', query: text }, signal) : text;
+      const extended = withCertname(text, parsed);
+      const question: Question = {
+        query: extended === undefined ? query : { query: extended.query, hasAddedNames: true },
+        rows: undefined,
+      };
+      filter.add(question, analyse(extended?.parsed ?? parsed));
+      question.rows = await ask(question.query);
       active.push(question);
     } catch (error) {
       if (!(error instanceof PuppetDbError)) throw error;
