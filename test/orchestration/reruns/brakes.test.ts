@@ -68,14 +68,13 @@ test(
         [
           { ...pair, harm: 'broken' },
           [
-            ['pause', 0, 1],
             ['harmful', 0, 70],
-            ['regular run', 1, 70],
+            ['regular run', 0, 70],
             ['outage', 0, 70],
             ['harmful', 1, 70],
-            ['regular run', 1, 70],
+            ['regular run', 0, 70],
             ['revert', 1, 70],
-            ['pause', 1, 70],
+            ['pause', 0, 70],
             ['outage', 0, 70],
           ],
         ],

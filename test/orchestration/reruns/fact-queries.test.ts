@@ -11,7 +11,7 @@ import {
   type AnswerRow,
 } from '../../../src/orchestration/reruns/index.ts';
 import { draftQuestion, MemoryPuppetDb, secret } from './support/memory-puppet-db.ts';
-import { ModelSite, type Manifest } from './support/model-site.ts';
+import { ModelSite } from './support/model-site.ts';
 import { names } from './support/sites.ts';
 
 type Release = 'earlier' | 'present';
@@ -50,8 +50,7 @@ class QuerySite {
 
   add(...nodes: readonly string[]): void {
     const draftOf = (): object => ({ inputs: [this.#input()] });
-    const manifest: Manifest = Object.defineProperty({}, 'draft', { get: draftOf });
-    for (const node of nodes) this.model.add(node, manifest);
+    for (const node of nodes) this.model.add(node, Object.defineProperty({}, 'draft', { get: draftOf }));
     this.pass(30);
   }
 
@@ -208,6 +207,17 @@ test('the first change after an upgrade is blamed on its producer, and from then
   for (const node of names('web', 3)) site.puppetDb.deactivate(node);
   site.pass();
   expect(site.model.report('lb1')?.detail).toContain('1 of its 4 producers');
+});
+
+test('a change that has broken a consumer stays stopped when the service is upgraded', () => {
+  const site = siteOf(allResources, 'earlier', 'earlier');
+  Object.assign(site.model.manifests.get('lb1') ?? {}, { failing: ['Service[haproxy]'] });
+  site.produce('web1', 81);
+  expect(site.pass()).toHaveLength(1);
+  // Otherwise lb2 would also wait for lb1 to try any later change.
+  site.model.put('reruns/paused/lb1', {});
+  site.startService('present');
+  expect([site.pass(), site.model.report('lb2')?.code]).toEqual([[], 'bad_change']);
 });
 
 test('one producer may leave, although it has most of the rows', () => {
