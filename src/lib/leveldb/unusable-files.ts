@@ -4,7 +4,7 @@
  */
 import { access, constants, readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { codeOf, errorMessage } from '../values/index.ts';
+import { codeOf, errorMessage, shellWord } from '../values/index.ts';
 
 export interface FileProblem {
   /** Whether the file's owner or mode is wrong. Otherwise the system has failed, as after an I/O error. */
@@ -39,7 +39,7 @@ export const fileProblem = async (path: string, error: unknown): Promise<FilePro
     isPermission: true,
     message:
       `The user ${user} may not use the file ${path}, which belongs to ${owner} and has mode ${mode}. ` +
-      `Keep the data, and run: ${remedy} ${dirname(path)}`,
+      `Keep the data, and run: ${remedy} ${shellWord(dirname(path))}`,
   };
 };
 

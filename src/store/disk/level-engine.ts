@@ -257,9 +257,7 @@ export class LevelEngine implements Engine {
   }
 
   async close(): Promise<void> {
-    // The next start must not need the log, which a cleanup job may have deleted. If the flush fails, that start checks what is left.
-    await this.#flusher.flush().catch(() => false);
-    await this.#database.close();
+    await this.#flusher.flushAndClose();
     await this.#mark.close();
   }
 }

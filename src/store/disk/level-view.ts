@@ -77,6 +77,7 @@ export const openLevelView = async (
   filesMax?: number,
 ): Promise<View> => {
   // Rows that are only in LevelDB's write-ahead log would be missing from the table files.
-  const tables = (await flusher.flush()) ? await LevelRows.open(database.location, filesMax) : undefined;
+  const isFlushed = (await flusher.hasRoomToFlush()) && (await flusher.flush());
+  const tables = isFlushed ? await LevelRows.open(database.location, filesMax) : undefined;
   return tables === undefined ? new IteratorView(database) : new TablesView(database.location, tables);
 };

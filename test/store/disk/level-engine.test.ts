@@ -90,7 +90,7 @@ test('LevelDB merges no tables of a received snapshot', async () => {
   const staging = await storage.stageSnapshot(point(20, 3));
   for (const part of await snapshotParts(20, 3, state)) await staging.add(part);
   await storage.write(changes({ activate: point(20, 3), hardState: hardState(3, 20) }));
-  await storage.close();
+  await crash(storage);
   const log = readFileSync(join(directory, 'LOG'), 'latin1');
   expect(log.match(/table #\d+: started/g)?.length).toBeGreaterThan(10);
   expect(log).not.toContain('Compacted');
@@ -157,7 +157,7 @@ test('closing waits for one slice of a compaction, however much there is to free
   onTestFinished(() => requests.mockRestore());
   const closed = new Promise<void>((resolve) =>
     requests.mockImplementationOnce(function (this: NativeDatabase, from, below) {
-      resolve(crash(storage));
+      resolve(storage.close());
       return this.compactRange(from, below);
     }),
   );

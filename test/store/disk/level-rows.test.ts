@@ -91,10 +91,11 @@ test.each([
     const database = new Level<string, Buffer>(directory, { valueEncoding: 'buffer' });
     const added: string[] = [];
     for (let number = 0; number < 3; number += 1) {
-      await database.put('state/1/a', Buffer.from(`${number}`));
+      const flusher = new LevelFlusher(database);
+      await flusher.write(() => database.put('state/1/a', Buffer.from(`${number}`)));
       await database.put(`state/1/b${number}`, Buffer.from('added'));
       added.push(`b${number}=added`);
-      const view = await openLevelView(database, new LevelFlusher(database), filesMax);
+      const view = await openLevelView(database, flusher, filesMax);
       await database.put('state/1/a', Buffer.from('later'));
       const rows: string[] = [];
       for await (const page of view.rows('state/1/'))

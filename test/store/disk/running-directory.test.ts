@@ -2,12 +2,13 @@
 import * as files from 'node:fs';
 import { join } from 'node:path';
 import { Level } from 'level';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { HistoryDatabase } from '../../../src/console/history/database.ts';
 import { openLevel } from '../../../src/relay/state-directory.ts';
 import { openStorage, type Storage } from '../../../src/store/disk/index.ts';
 import { KeyValueStorage } from '../../../src/store/disk/key-value-storage.ts';
 import { LevelEngine } from '../../../src/store/disk/level-engine.ts';
+import type { NativeDatabase } from '../../../src/store/disk/level-flush.ts';
 import { crash } from './crash.ts';
 import { temporaryDirectory } from './directories.ts';
 import {
@@ -93,6 +94,37 @@ describe.each([
   });
 });
 
+test('an orderly stop loses nothing if writes have followed the emptying of the log', async () => {
+  const directory = temporaryDirectory();
+  const storage = await openStorage({ directory, identity });
+  const write = writerOf(storage);
+  await write('a');
+  pathsIn(directory, /\.log$/).forEach((path) => files.truncateSync(path));
+  await write('b');
+  await storage.close();
+  expect(await keysAfterStart(directory)).toEqual(['a', 'b']);
+});
+
+test('after an orderly stop, the log may be deleted, and neither stop nor start waits for a compaction', async () => {
+  const directory = temporaryDirectory();
+  const requests = vi.spyOn(Level.prototype as NativeDatabase, 'compactRange');
+  onTestFinished(() => requests.mockRestore());
+  const storage = await openStorage({ directory, identity });
+  await writerOf(storage)('a');
+  await storage.close();
+  pathsIn(directory, /\.log$/).forEach((path) => files.rmSync(path));
+  expect(await keysAfterStart(directory)).toEqual(['a']);
+  expect(requests).not.toHaveBeenCalled();
+});
+
+test("a flush ignores another program's empty log", async () => {
+  const engine = await LevelEngine.open(temporaryDirectory());
+  const storage = await KeyValueStorage.open(engine, identity, () => new Uint8Array(16));
+  files.writeFileSync(join(engine.where, '20270104.log'), '');
+  await expect(engine.flush()).resolves.toBeUndefined();
+  await storage.close();
+});
+
 describe('the check of a running server', () => {
   const flipLastFilterByte = (path: string): void => {
     const file = files.readFileSync(path);
@@ -118,6 +150,16 @@ describe('the check of a running server', () => {
     await storage.close();
   });
 
+  test('writes no table to a disk that has no room for it', async () => {
+    const directory = temporaryDirectory();
+    const storage = await openStorage({ directory, identity });
+    await writerOf(storage)('a');
+    const usage = vi.spyOn(Level.prototype as NativeDatabase, 'getProperty').mockReturnValue(`${2 ** 60}`);
+    await check(storage).finally(() => usage.mockRestore());
+    expect(pathsIn(directory, /\.ldb$/)).toEqual([]);
+    await storage.close();
+  });
+
   test('raises no alarm while writes continue, and LevelDB replaces its tables', async () => {
     const engine = await LevelEngine.open(temporaryDirectory(), 1, 64 * 1024);
     const storage = await KeyValueStorage.open(engine, identity, () => new Uint8Array(16));
@@ -130,8 +172,8 @@ describe('the check of a running server', () => {
       for await (const _ of storage.check()) writing = (await writing, writeOne());
       await writing;
     }
-    await storage.close();
     expect(files.readFileSync(join(engine.where, 'LOG'), 'latin1')).toContain('Compacted');
+    await storage.close();
   }, 120_000);
 });
 
