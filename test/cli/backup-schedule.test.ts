@@ -108,14 +108,16 @@ test.each([
   expect(backups.warnings).toEqual([expect.stringContaining("older than this server's data")]);
 });
 
-test('the files of an earlier release that are dated in the future are deleted first', async () => {
+test('the files of an earlier release that are dated in the future displace none, and are deleted in their turn', async () => {
   const { directory, saved, start, runFor, present } = await machine();
   const files = new BackupFiles(directory, clusterId, 1);
-  const [recent = ''] = [-1, 100, 101].map((intervals) => {
+  const earlier = [-1, 100, 101].map((intervals) => {
     const path = files.pathAt(Date.now() + intervals * everyMs);
     writeFileSync(path, '');
     return basename(path);
   });
   await runFor(start(), 2 * everyMs);
-  expect(present()).toEqual([recent, ...namesOf(saved)]);
+  expect(present()).toEqual([...earlier, ...namesOf(saved)].sort());
+  await runFor(start(), everyMs);
+  expect(present()).toEqual(namesOf(saved));
 });

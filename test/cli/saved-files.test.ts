@@ -153,3 +153,11 @@ test('settings in another encoding are refused before a member is added', async 
   );
   expect([code, stderr]).toEqual([2, expect.stringContaining(`${file} is not UTF-8 text (see line 1)`)]);
 });
+
+test.each(['ca/agents.pem', 'ca/agents.key', 'admin.yaml'])(
+  'a comment in another encoding does not keep %s from being used',
+  async (name) => {
+    writeFileSync(at(name), `${comment}\n${readFileSync(at(name), 'utf8')}`, 'latin1');
+    expect(await run(['cert', 'web2'])).toMatchObject(succeeds);
+  },
+);

@@ -28,20 +28,26 @@ interface Snapshot extends BackupFile {
   readonly series: SeriesPlace | undefined;
 }
 
-/** An unreadable file is assumed to be old: it may be from an earlier installation, whose user had another uid. */
-const withHeader = (file: BackupFile): Promise<Snapshot> =>
-  encryptedSnapshotInfo(file.path).then(
-    (header) => ({ ...file, savedAtMs: header?.savedAtMs ?? Infinity, series: header?.series }),
-    () => ({ ...file, savedAtMs: -Infinity, series: undefined }),
-  );
-
 const orderOf = ({ series, atMs }: Snapshot): number => series?.order ?? atMs;
 
 /** Whole seconds, which a copy of the data that keeps its files' times also keeps. */
 const seriesIdOf = (dataSinceMs: number): number => Math.floor(dataSinceMs / 1000);
 
+/**
+ * A snapshot that is not of this data's series is an earlier cluster's if both its name and its header predate the data, or if it is of
+ * another series and dated in the future.
+ */
+const isOfEarlierCluster = (
+  { series, atMs, savedAtMs }: Snapshot,
+  sinceMs: number,
+  nowMs: number,
+): boolean => {
+  const isOutside = Math.max(atMs, savedAtMs) < sinceMs || (series !== undefined && atMs > nowMs);
+  return isOutside && series?.id !== seriesIdOf(sinceMs);
+};
+
 export interface BackupSurvey {
-  /** As `BackupFiles.newest`. */
+  /** The time of the snapshot that was saved last, of those that are not dated in the future. */
   readonly newestAtMs: number | undefined;
   /** The time of the snapshot that was saved last. It is in the future if the clock has been set back since. */
   readonly lastAtMs: number | undefined;
@@ -56,6 +62,8 @@ export class BackupFiles {
   readonly #directory: string;
   readonly #prefix: string;
   readonly #dataSinceMs: () => number;
+  /** By path. The schedule looks every minute, and there may be thousands of files on a share. */
+  readonly #known = new Map<string, Snapshot>();
 
   /** `dataSinceMs` returns when the server's data was created. Older snapshots belong to an earlier cluster. */
   constructor(directory: string, clusterId: string, memberId: number, dataSinceMs = () => 0) {
@@ -70,9 +78,13 @@ export class BackupFiles {
     return join(this.#directory, `${this.#prefix}${time}Z.age`);
   }
 
-  /** The time of the newest snapshot that is not dated in the future. */
+  /** The time of the newest snapshot that is not dated in the future. It usually reads only one header. */
   async newest(nowMs: number): Promise<number | undefined> {
-    return (await this.#snapshotsByCluster(nowMs)).current.find(({ atMs }) => atMs <= nowMs)?.atMs;
+    const sinceMs = this.#dataSinceMs();
+    const files = (await this.#listFiles()).filter(({ isPartial, atMs }) => !isPartial && atMs <= nowMs);
+    for (const file of files.sort((one, other) => other.atMs - one.atMs))
+      if (!isOfEarlierCluster(await this.#withHeader(file), sinceMs, nowMs)) return file.atMs;
+    return undefined;
   }
 
   /** The paths of an earlier cluster's snapshots, newest first. */
@@ -100,9 +112,12 @@ export class BackupFiles {
     const newest = current.findIndex(({ atMs }) => atMs <= nowMs);
     if (newest < 0) return;
     // Such a file's place is only known from its wrong date, so it must displace no other.
-    const isDoubtful = ({ series, atMs }: Snapshot): number => Number(series === undefined && atMs > nowMs);
-    const ranked = current.slice(newest).sort((one, other) => isDoubtful(one) - isDoubtful(other));
-    for (const { path } of ranked.slice(keep)) await rm(path, { force: true });
+    const isDoubtful = ({ series, atMs }: Snapshot): boolean => series === undefined && atMs > nowMs;
+    let kept = 0;
+    for (const snapshot of current.slice(newest)) {
+      if (kept >= keep) await rm(snapshot.path, { force: true });
+      else if (!isDoubtful(snapshot)) kept += 1;
+    }
   }
 
   /** Removes partial files, which a server leaves if it stops while saving. */
@@ -110,20 +125,31 @@ export class BackupFiles {
     for (const { path, isPartial } of await this.#listFiles()) if (isPartial) await rm(path, { force: true });
   }
 
-  /**
-   * Splits the complete snapshots, with the last saved first. One that is not of this data's series is an earlier cluster's if both its name
-   * and its header predate the data, or if it is of another series and dated in the future.
-   */
+  async #withHeader(file: BackupFile): Promise<Snapshot> {
+    const known = this.#known.get(file.path);
+    if (known !== undefined) return known;
+    try {
+      const header = await encryptedSnapshotInfo(file.path);
+      const snapshot = { ...file, savedAtMs: header?.savedAtMs ?? Infinity, series: header?.series };
+      if (header !== undefined) this.#known.set(file.path, snapshot);
+      return snapshot;
+    } catch {
+      // An unreadable file is assumed to be old: it may be from an earlier installation, whose user had another uid.
+      return { ...file, savedAtMs: -Infinity, series: undefined };
+    }
+  }
+
+  /** Splits the complete snapshots, with the last saved first. */
   async #snapshotsByCluster(nowMs: number): Promise<Record<'current' | 'earlier', readonly Snapshot[]>> {
     const sinceMs = this.#dataSinceMs();
     const current: Snapshot[] = [];
     const earlier: Snapshot[] = [];
-    for (const file of await this.#listFiles()) {
-      if (file.isPartial) continue;
-      const snapshot = await withHeader(file);
-      const { series, atMs, savedAtMs } = snapshot;
-      const isOutside = Math.max(atMs, savedAtMs) < sinceMs || (series !== undefined && atMs > nowMs);
-      (isOutside && series?.id !== seriesIdOf(sinceMs) ? earlier : current).push(snapshot);
+    const files = (await this.#listFiles()).filter(({ isPartial }) => !isPartial);
+    const paths = new Set(files.map(({ path }) => path));
+    for (const path of this.#known.keys()) if (!paths.has(path)) this.#known.delete(path);
+    for (const file of files) {
+      const snapshot = await this.#withHeader(file);
+      (isOfEarlierCluster(snapshot, sinceMs, nowMs) ? earlier : current).push(snapshot);
     }
     const lastFirst = (one: Snapshot, other: Snapshot): number => orderOf(other) - orderOf(one);
     return { current: current.sort(lastFirst), earlier: earlier.sort(lastFirst) };
