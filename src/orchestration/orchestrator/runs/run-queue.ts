@@ -1,13 +1,24 @@
 /**
  * Lets rival runs (`plans/engine/queue.ts`) go one at a time, by rank: the revision of a run's start, or of its return from an approval.
  *
- * That holds even if two servers believe that they lead. A leader that knows a run's rank also knows all lower ones. It lets the run go once
+ * | State     | The run                                     | Its stored place                     | Can become                          |
+ * | --------- | ------------------------------------------- | ------------------------------------ | ----------------------------------- |
+ * | `waiting` | is new, back from an approval, or behind a  | none, `rejoined`, `waiting` or       | `next`, `aside`, `ended`            |
+ * |           | rival. It gives orders only for a repair    | `partly_waiting`                     |                                     |
+ * | `next`    | has no rival ahead, and is checked for      | as before: only this leader knows    | `going`, `waiting`, `aside`,        |
+ * |           | nodes that others have left half-way        | the state, and another checks again  | `ended`                             |
+ * | `going`   | gives orders; with `stoppedFor`, only those | `going`; or none or `aside`, if it   | `waiting`, `aside`, `ended`         |
+ * |           | of its cleanups                             | has given an order since             |                                     |
+ * | `aside`   | only waits for an approval                  | `aside`                              | `waiting`, `ended`                  |
+ *
+ * The order holds even if two servers believe that they lead. A leader that knows a run's rank also knows all lower ones. It lets the run go once
  * each rival with a lower rank has ended or stands aside, and neither is undone:
  * - A run's result and its place are written on the same condition as its orders, so no outdated order can follow either.
  * - A run that stands aside gets a new rank before its next order.
  *
- * A leader without the queue may have let two rivals go. One of them then waits, and only finishes the nodes that it has started.
+ * A leader without the queue may have let two rivals go. One of them then returns to `waiting`, and only finishes the nodes that it has started.
  */
+import assert from 'node:assert/strict';
 import {
   areRivals,
   cleanupsMissedByCancelling,
@@ -55,10 +66,50 @@ export interface Ruling {
 
 type Engine = (facts: RunFacts) => Decision;
 
+type State = 'waiting' | 'next' | 'going' | 'aside';
+
+/** The table above. A run can also remain in its state. */
+const transitions: Readonly<Record<State, readonly (State | 'ended')[]>> = {
+  waiting: ['next', 'aside', 'ended'],
+  next: ['going', 'waiting', 'aside', 'ended'],
+  going: ['waiting', 'aside', 'ended'],
+  aside: ['waiting', 'ended'],
+};
+
+/** Without a ruling, nothing is written yet. */
+interface Move {
+  readonly to: State | 'ended';
+  readonly ruling?: Ruling;
+}
+
+/** What one decision is about. */
+interface Request {
+  readonly run: Contender;
+  readonly stored: RunFacts;
+  readonly nowMs: number;
+  readonly engine: Engine;
+}
+
+interface Situation extends Request {
+  /** The rivals that the run must wait for, in the order in which they go. */
+  readonly ahead: readonly Contender[];
+  /** `waiting` if a rival is ahead, and otherwise `going`. */
+  readonly place: QueuePlace;
+  /** With that place, but without a hold. */
+  readonly facts: RunFacts;
+  /** What the run would do if nothing held it back. */
+  readonly decision: Decision;
+}
+
 /** `rival` is undefined while runs are being loaded. */
 interface Wait {
   readonly plan: string;
   readonly rival: Contender | undefined;
+}
+
+/** What the runs before a run have left. `left` is undefined while that is being read. */
+interface Check {
+  left?: readonly LeftHalfWay[];
 }
 
 const noWrites: Decision = { orders: [], ordersToEnd: [], turns: [] };
@@ -70,13 +121,7 @@ const rankOf = ({ records }: Contender): number => records.place?.rank ?? record
 const hasLowerRank = (one: Contender, other: Contender): boolean =>
   rankOf(one) === rankOf(other) ? idOf(one) < idOf(other) : rankOf(one) < rankOf(other);
 
-/** For a run in progress. */
-const stageOf = ({ records: { place, orders }, mayStorePlace }: Contender): 'queued' | 'going' | 'aside' => {
-  if (place === undefined) return orders.size > 0 ? 'going' : 'queued';
-  if (place.state !== 'aside') return place.state === 'going' ? 'going' : 'queued';
-  if (orders.size > (place.orderCount ?? 0)) return 'going';
-  return mayStorePlace ? 'aside' : 'queued';
-};
+const isInLine = (state: State): boolean => state === 'waiting' || state === 'next';
 
 /** An order that cannot be ended counts until its own time is up. */
 const hasOpenOrders = ({ orders }: RunFacts, nowMs: number): boolean =>
@@ -88,25 +133,36 @@ const hasOpenOrders = ({ orders }: RunFacts, nowMs: number): boolean =>
 const hasBegunRollout = ({ records: { identity, orders } }: Contender): boolean =>
   identity !== undefined && [...orders.keys()].some((key) => rolloutOfOrder(identity.run, key) !== undefined);
 
-/** Whether `run` must wait for its rival. A run that is going waits for no other kind, so there is no cycle. */
-const isAhead = (rival: Contender, run: Contender, nowMs: number): boolean => {
-  const isGoing = stageOf(run) === 'going';
-  if (isSettled(rival.records.result) || rival.isStuck) {
-    const facts = isGoing ? undefined : rival.records.facts;
-    return facts !== undefined && hasOpenOrders(facts, nowMs);
-  }
-  const stage = stageOf(rival);
-  if (stage !== 'going') return stage === 'queued' && !isGoing && hasLowerRank(rival, run);
-  if (!isGoing) return true;
-  const isRolling = hasBegunRollout(rival);
-  return isRolling === hasBegunRollout(run) ? hasLowerRank(rival, run) : isRolling;
+const placeBehind = (rival: Contender | undefined, { run, stored, nowMs }: Request): QueuePlace => {
+  const before = stored.place;
+  // A new run has waited since its start, even if no server was leading then.
+  const isNew = before === undefined && stored.orders.size === 0 && rival !== undefined && run.mayStorePlace;
+  const sinceMs = before?.sinceMs ?? (isNew ? stored.startedAtMs : nowMs);
+  const waitedMs = (before?.waitedMs ?? 0) + Math.max(0, nowMs - sinceMs);
+  const base = { rank: rankOf(run), waitedMs, stoppedFor: before?.stoppedFor };
+  return rival === undefined
+    ? { state: 'going', ...base }
+    : { state: 'waiting', ...base, sinceMs: nowMs, waitsForRun: idOf(rival) };
 };
+
+const withState = (state: QueuePlace['state'], { rank, waitedMs, stoppedFor }: QueuePlace): QueuePlace => ({
+  state,
+  rank,
+  waitedMs,
+  stoppedFor,
+});
 
 export class RunQueue {
   readonly #context: QueueContext;
   readonly #waits = new Map<Contender, Wait>();
-  /** For a run that is next: what the runs before it have left. `left` is undefined while that is being read. */
-  readonly #reads = new WeakMap<Contender, { left?: readonly LeftHalfWay[] }>();
+  /** Has an entry from the moment at which a run is `next`, until it waits again or stands aside. */
+  readonly #checks = new WeakMap<Contender, Check>();
+  readonly #moves: Readonly<Record<State, (situation: Situation) => Move>> = {
+    waiting: (situation) => this.#whileWaiting(situation),
+    next: (situation) => this.#whileNext(situation),
+    going: (situation) => this.#whileGoing(situation),
+    aside: (situation) => this.#whileAside(situation),
+  };
 
   constructor(context: QueueContext) {
     this.#context = context;
@@ -116,56 +172,16 @@ export class RunQueue {
   decide(run: Contender, stored: RunFacts, nowMs: number, engine: Engine): Ruling | undefined {
     this.#waits.delete(run);
     if (stored.result !== undefined || !isQueued(stored.run)) return { decision: engine(stored) };
-    const stage = stageOf(run);
-    if (stage === 'queued' && !this.#context.isCompleteFor(stored.plan)) {
+    const state = this.#stateOf(run);
+    if (isInLine(state) && !this.#context.isCompleteFor(stored.plan)) {
       this.#waits.set(run, { plan: stored.plan, rival: undefined });
       return undefined;
     }
-    const ahead = stage === 'aside' ? [] : this.#rivalsAhead(run, stored, nowMs);
-    const rival = ahead.at(-1);
-    const before = stored.place;
-    // A new run has waited since its start, even if no server was leading then.
-    const isNew = before === undefined && stage === 'queued' && rival !== undefined && run.mayStorePlace;
-    const sinceMs = before?.sinceMs ?? (isNew ? stored.startedAtMs : nowMs);
-    const waitedMs = (before?.waitedMs ?? 0) + Math.max(0, nowMs - sinceMs);
-    const base = { rank: rankOf(run), waitedMs, stoppedFor: before?.stoppedFor };
-    const place: QueuePlace =
-      rival === undefined
-        ? { state: 'going', ...base }
-        : { state: 'waiting', ...base, sinceMs: nowMs, waitsForRun: idOf(rival) };
+    const request = { run, stored, nowMs, engine };
+    const ahead = state === 'aside' ? [] : this.#rivalsAhead(request);
+    const place = placeBehind(ahead.at(-1), request);
     const facts = { ...stored, place, hold: undefined };
-    const decision = engine(facts);
-    if (decision.result !== undefined) return { decision };
-    if (decision.isAtApproval === true || rival !== undefined) this.#reads.delete(run);
-
-    if (decision.isAtApproval === true) {
-      const orderCount = run.records.orders.size;
-      return stage === 'aside' ? { decision } : { decision, place: { state: 'aside', ...base, orderCount } };
-    }
-    if (stage === 'aside') return { decision: noWrites, place: { state: 'rejoined', ...base } };
-    if (rival !== undefined) {
-      this.#waits.set(run, { plan: facts.plan, rival });
-      const hold = { run: idOf(rival), ...repairsFor(facts, this.#context.turns, new Set(ahead.map(idOf))) };
-      const isStored =
-        before?.state === 'waiting' &&
-        before.waitsForRun === hold.run &&
-        nowMs < sinceMs + placeRenewedEachMs;
-      return { decision: engine({ ...facts, hold }), ...(!isStored && { place }) };
-    }
-    if (stage === 'going') return { decision };
-    const mayStop = base.stoppedFor === undefined && !isEnding(facts, nowMs);
-    const obstacles = mayStop ? this.#halfWayObstacles(run, stored, nowMs) : [];
-    if (obstacles === undefined) return undefined;
-    const [obstacle] = obstacles;
-    if (obstacle === undefined) return before === undefined ? { decision } : { decision, place };
-    // A node that the run is repairing must not be left half-way too.
-    const held = { ...facts, hold: { run: obstacle.run } };
-    if (isAtWork(held, nowMs)) return { decision: engine(held) };
-    const stoppedFor = stoppedForHalfWayNodes(obstacles);
-    // A repair, or the steps before an approval, may have prepared something.
-    if (run.mayStorePlace && cleanupsMissedByCancelling(held).length > 0)
-      return { decision: noWrites, place: { ...place, stoppedFor } };
-    return { decision: { ...noWrites, result: failedResult(stored, stoppedFor) } };
+    return this.#move(state, { ...request, ahead, place, facts, decision: engine(facts) });
   }
 
   /** Call it after each round of decisions, and when runs have been loaded. */
@@ -176,20 +192,111 @@ export class RunQueue {
       const isOver =
         rival === undefined
           ? this.#context.isCompleteFor(plan)
-          : !loaded.has(rival) || !isAhead(rival, run, nowMs);
+          : !loaded.has(rival) || !this.#isAhead(rival, run, nowMs);
       if (!isOver) continue;
       this.#waits.delete(run);
       run.wake();
     }
   }
 
+  /** For a run in progress. */
+  #stateOf(run: Contender): State {
+    const { place, orders } = run.records;
+    if (place === undefined ? orders.size > 0 : place.state === 'going') return 'going';
+    if (place?.state === 'aside' && orders.size > (place.orderCount ?? 0)) return 'going';
+    // A run that could not store its return would never rejoin.
+    if (place?.state === 'aside' && run.mayStorePlace) return 'aside';
+    return this.#checks.has(run) ? 'next' : 'waiting';
+  }
+
+  #move(from: State, situation: Situation): Ruling | undefined {
+    const { run, decision } = situation;
+    const { to, ruling }: Move =
+      decision.result === undefined ? this.#moves[from](situation) : { to: 'ended', ruling: { decision } };
+    assert(
+      to === from || transitions[from].includes(to),
+      `a run would go from ${from} to ${to} in the queue`,
+    );
+    if (to === 'waiting' || to === 'aside') this.#checks.delete(run);
+    // Becoming `next` needs no write, so it continues at once.
+    return to === 'next' && from !== 'next' ? this.#move(to, situation) : ruling;
+  }
+
+  #whileWaiting(situation: Situation): Move {
+    return this.#giveWay(situation) ?? { to: 'next' };
+  }
+
+  #whileNext(situation: Situation): Move {
+    const { stored, place, facts, decision, nowMs } = situation;
+    const move = this.#giveWay(situation);
+    if (move !== undefined) return move;
+    const mayStop = place.stoppedFor === undefined && !isEnding(facts, nowMs);
+    const obstacles = mayStop ? this.#halfWayObstacles(situation) : [];
+    if (obstacles === undefined) return { to: 'next' };
+    if (obstacles.length > 0) return this.#stopFor(obstacles, situation);
+    // A run that has never waited needs no record: its first order shows that it is going.
+    return { to: 'going', ruling: stored.place === undefined ? { decision } : { decision, place } };
+  }
+
+  #whileGoing(situation: Situation): Move {
+    return this.#giveWay(situation) ?? { to: 'going', ruling: { decision: situation.decision } };
+  }
+
+  #whileAside({ place, decision }: Situation): Move {
+    if (decision.isAtApproval === true) return { to: 'aside', ruling: { decision } };
+    return { to: 'waiting', ruling: { decision: noWrites, place: withState('rejoined', place) } };
+  }
+
+  /** Undefined unless the run must stand aside or wait. */
+  #giveWay({ run, stored, ahead, place, facts, decision, nowMs, engine }: Situation): Move | undefined {
+    if (decision.isAtApproval === true) {
+      const aside = { ...withState('aside', place), orderCount: run.records.orders.size };
+      return { to: 'aside', ruling: { decision, place: aside } };
+    }
+    const rival = ahead.at(-1);
+    if (rival === undefined) return undefined;
+    this.#waits.set(run, { plan: facts.plan, rival });
+    const hold = { run: idOf(rival), ...repairsFor(facts, this.#context.turns, new Set(ahead.map(idOf))) };
+    const before = stored.place;
+    const isStored =
+      before?.state === 'waiting' &&
+      before.waitsForRun === hold.run &&
+      nowMs < (before.sinceMs ?? nowMs) + placeRenewedEachMs;
+    return { to: 'waiting', ruling: { decision: engine({ ...facts, hold }), ...(!isStored && { place }) } };
+  }
+
+  #stopFor(obstacles: readonly LeftHalfWay[], { run, stored, place, facts, nowMs, engine }: Situation): Move {
+    // A node that the run is repairing must not be left half-way too.
+    const held = { ...facts, hold: { run: obstacles[0]?.run ?? '' } };
+    if (isAtWork(held, nowMs)) return { to: 'next', ruling: { decision: engine(held) } };
+    const stoppedFor = stoppedForHalfWayNodes(obstacles);
+    // A repair, or the steps before an approval, may have prepared something.
+    if (run.mayStorePlace && cleanupsMissedByCancelling(held).length > 0)
+      return { to: 'going', ruling: { decision: noWrites, place: { ...place, stoppedFor } } };
+    return { to: 'ended', ruling: { decision: { ...noWrites, result: failedResult(stored, stoppedFor) } } };
+  }
+
+  /** Whether `run` must wait for its rival. A run that is going waits for no other kind, so there is no cycle. */
+  #isAhead(rival: Contender, run: Contender, nowMs: number): boolean {
+    const isGoing = this.#stateOf(run) === 'going';
+    if (isSettled(rival.records.result) || rival.isStuck) {
+      const facts = isGoing ? undefined : rival.records.facts;
+      return facts !== undefined && hasOpenOrders(facts, nowMs);
+    }
+    const state = this.#stateOf(rival);
+    if (state !== 'going') return isInLine(state) && !isGoing && hasLowerRank(rival, run);
+    if (!isGoing) return true;
+    const isRolling = hasBegunRollout(rival);
+    return isRolling === hasBegunRollout(run) ? hasLowerRank(rival, run) : isRolling;
+  }
+
   /** In the order in which they go. */
-  #rivalsAhead(run: Contender, facts: RunFacts, nowMs: number): readonly Contender[] {
+  #rivalsAhead({ run, stored, nowMs }: Request): readonly Contender[] {
     const ahead = [...this.#context.loadedRuns()].filter((other) => {
       const identity = other === run ? undefined : other.records.identity;
-      return identity !== undefined && areRivals(facts, identity) && isAhead(other, run, nowMs);
+      return identity !== undefined && areRivals(stored, identity) && this.#isAhead(other, run, nowMs);
     });
-    const isQueuing = (one: Contender): number => Number(stageOf(one) === 'queued');
+    const isQueuing = (one: Contender): number => Number(isInLine(this.#stateOf(one)));
     return ahead.toSorted(
       (one, other) => isQueuing(one) - isQueuing(other) || (hasLowerRank(one, other) ? -1 : 1),
     );
@@ -199,28 +306,31 @@ export class RunQueue {
    * The failed runs for whose half-way nodes the run must stop. Undefined while they are being read. A run that has waited for no other was
    * warned at its start, so it stops only for what has happened since, as while it waited for an approval.
    */
-  #halfWayObstacles(run: Contender, facts: RunFacts, nowMs: number): readonly LeftHalfWay[] | undefined {
-    const awaited = facts.place?.waitsForRun;
-    const known = this.#reads.get(run);
-    if (known !== undefined) {
-      const isNews = ({ endedAtMs }: LeftHalfWay): boolean => endedAtMs >= facts.startedAtMs;
-      // A start right after a cancellation only waits until the leader has ended that run's orders, which does not count.
-      const hasWaited =
-        awaited !== undefined && !known.left?.some((one) => one.run === awaited && !isNews(one));
-      return known.left?.filter((one) => one.outcome !== 'ok' && (hasWaited || isNews(one)));
-    }
+  #halfWayObstacles(request: Request): readonly LeftHalfWay[] | undefined {
+    const { run, stored } = request;
+    const { left } = this.#checks.get(run) ?? this.#startCheck(request);
+    const awaited = stored.place?.waitsForRun;
+    const isNews = ({ endedAtMs }: LeftHalfWay): boolean => endedAtMs >= stored.startedAtMs;
+    // A start right after a cancellation only waits until the leader has ended that run's orders, which does not count.
+    const hasWaited = awaited !== undefined && !left?.some((one) => one.run === awaited && !isNews(one));
+    return left?.filter((one) => one.outcome !== 'ok' && (hasWaited || isNews(one)));
+  }
+
+  #startCheck({ run, stored, nowMs }: Request): Check {
     const { driver, store, loadedRuns, hasRunEndedSince } = this.#context;
-    const mustRead = awaited !== undefined || hasRunEndedSince(facts.plan, run.records.run?.revision ?? 0);
-    const read: { left?: readonly LeftHalfWay[] } = mustRead ? {} : { left: [] };
-    this.#reads.set(run, read);
-    if (!mustRead) return [];
+    const mustRead =
+      stored.place?.waitsForRun !== undefined ||
+      hasRunEndedSince(stored.plan, run.records.run?.revision ?? 0);
+    const check: Check = mustRead ? {} : { left: [] };
+    this.#checks.set(run, check);
+    if (!mustRead) return check;
     const stuckRuns = new Set([...loadedRuns()].filter(({ isStuck }) => isStuck).map(idOf));
     driver.spawn(
       (function* (): Coroutine {
-        read.left = yield* readLastRuns(store, facts, stuckRuns, nowMs);
+        check.left = yield* readLastRuns(store, stored, stuckRuns, nowMs);
         run.wake();
       })(),
     );
-    return undefined;
+    return check;
   }
 }
