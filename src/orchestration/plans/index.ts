@@ -37,6 +37,7 @@ export {
   cleanupsMissedByCancelling,
   failedResult,
   restoredResult,
+  stoppedResult,
 } from './engine/result.ts';
 export { readRerunWait, rerunWaitWrite, type RerunWait } from './engine/rerun-wait-record.ts';
 export { producersMax, selectProducers } from './language/rerun-wait.ts';
@@ -45,7 +46,17 @@ export { resumedRun } from './engine/resume.ts';
 export { unknownResultProblem } from './engine/unknown-results.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
-export { areRivals, isAtWork, isEnding, isQueued, nodesOfRun, repairsFor } from './engine/queue.ts';
+export {
+  areRivals,
+  hasHalfWayNode,
+  hasLimit,
+  isAtWork,
+  isEnding,
+  isQueued,
+  nodesOfRun,
+  repairsFor,
+  wouldQueueBehind,
+} from './engine/queue.ts';
 export {
   awaitedRunIn,
   placeRenewedEachMs,

@@ -52,7 +52,7 @@ interface IterationSteps {
   readonly steps: Step[];
 }
 
-interface OuterStep {
+export interface OuterStep {
   readonly step: Step;
   /** Empty unless the step is a loop. */
   readonly iterations: readonly IterationSteps[];

@@ -236,10 +236,12 @@ export interface StepResult {
   readonly ruledOut?: readonly string[];
   /** In a rollback or a cleanup: the targets that the run's end stopped before they had an order. Nothing was undone on them. */
   readonly unordered?: readonly string[];
-  /** In a loop: the nodes that started the sub-plan, and did not succeed. Older versions read it under this name. */
+  /** In a loop: the nodes for which an order was given, and that did not succeed. It is present in every loop's result. */
   readonly halfDone?: readonly string[];
-  /** In any other step with a limit: the targets that had an order when the run's end stopped them. */
+  /** In a loop or a step with a limit: the targets whose work may have begun, and was stopped before its end. */
   readonly interrupted?: readonly string[];
+  /** The other targets of such a step whose work may have begun, and did not succeed. Earlier releases lack it (`engine/earlier-results.ts`). */
+  readonly failed?: readonly string[];
   /** The targets that failed or were skipped, with the cause. */
   readonly leftOut: Readonly<Record<string, Pick<OrderResult, 'outcome' | 'cause'>>>;
 }

@@ -71,7 +71,7 @@ describe('an error', () => {
       if (part.run === 'bad' && part.kind === 'order_result') throw error;
       Reflect.apply(set, this, [part, future]);
     });
-    const run = runOf(planOf(stepOf('web')));
+    const run = { ...runOf(planOf(stepOf('web'))), beside: true } as const;
     await cluster.start(run, 'bad');
     await cluster.start(run, 'good');
     await cluster.end('bad');

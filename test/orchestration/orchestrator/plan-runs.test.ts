@@ -31,6 +31,7 @@ const printing: OrderResult = {
 };
 /** Its orders use between 30,000 and 35,000 bytes. */
 const threeNodes = runOf(planOf(stepOf('web')));
+const unqueued = { ...threeNodes, beside: true } as const;
 const cancelled = textOf(writePlanResult({ outcome: 'cancelled', steps: [] }));
 
 const begin = async (
@@ -102,7 +103,7 @@ describe('the orchestrator', () => {
     await begin({}, 3);
     await finish('r1', 'r2');
     cluster.nodes.behave = () => 'works';
-    for (const id of ['r3', 'r4']) await cluster.start(threeNodes, id);
+    for (const id of ['r3', 'r4']) await cluster.start(unqueued, id);
     const open = orderResultKey(orderKey('web3', 'r4', 'web.1'));
     await cluster.until('the nodes work', () => cluster.nodes.futures.has(open));
     // The leader learns of the cancellation, and dies before it does anything about it.
@@ -256,7 +257,7 @@ describe('a new run', () => {
   ])('is refused beyond %o, until others have finished', async (limits, problem) => {
     await begin(limits, 3);
     cluster.nodes.behave = () => 'works';
-    for (const id of ['r1', 'r2', 'r3']) await cluster.start(threeNodes, id);
+    for (const id of ['r1', 'r2', 'r3']) await cluster.start(unqueued, id);
     await cluster.end('r3');
     expect(cluster.resultOf('r3')).toMatchObject({
       outcome: 'failed',

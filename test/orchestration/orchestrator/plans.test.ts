@@ -137,7 +137,9 @@ describe('a run of a plan', () => {
     const { agent, nodes, servers } = cluster;
     const ids = Array.from({ length: 40 }, (_, number) => `r${number}`);
     for (const [number, id] of ids.entries()) {
-      agent.write([resolveOperation(planRunKey('release', id), textOf(writePlanRun(run)))]);
+      agent.write([
+        resolveOperation(planRunKey('release', id), textOf(writePlanRun({ ...run, beside: true }))),
+      ]);
       await servers.time.run(number / 4);
       agent.write([resolveOperation(planResultKey('release', id), result)]);
       await servers.time.run(100);

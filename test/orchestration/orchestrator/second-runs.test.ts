@@ -1,5 +1,5 @@
 /** Several runs of one plan, with the real operations and orchestrator. */
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import {
   addSchedule,
   cancelRun,
@@ -16,15 +16,17 @@ import type { RunAddress } from '../../../src/orchestration/operations/index.ts'
 import {
   approvalKey,
   confirmationWrite,
+  LastRuns,
   orderResultKey,
   parsePlanOrOrderKey,
   planOfWork,
   planResultKey,
   planRunKey,
   writeOrderResult,
+  writePlanRequest,
   writePlanRun,
 } from '../../../src/orchestration/plans/index.ts';
-import { questionKey } from '../../../src/protocol/keys/index.ts';
+import { questionKey, requestKey } from '../../../src/protocol/keys/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { textOf } from './support/plan-cluster.ts';
 import { PublishingCluster, requesterPolicies } from './support/publishing.ts';
@@ -73,6 +75,11 @@ class Site {
     return { plan, run };
   }
 
+  /** From now on, the node claims no order. */
+  switchOff(offline: string): void {
+    this.cluster.plans.nodes.behave = (node) => (node === offline ? undefined : 'works');
+  }
+
   pass(ms = 1500): Promise<void> {
     const { plans } = this.cluster;
     const endMs = plans.servers.time.nowMs + ms;
@@ -98,7 +105,11 @@ class Site {
   }
 
   /** Lets the run's nodes finish so many orders in a row. */
-  async finish(run: RunAddress, count: number, outcome: 'changed' | 'failed' = 'changed'): Promise<void> {
+  async finish(
+    run: RunAddress,
+    count: number,
+    outcome: 'changed' | 'failed' | 'lost' = 'changed',
+  ): Promise<void> {
     const result = textOf(writeOrderResult({ outcome, runs: [] }));
     for (let done = 0; done < count; done += 1) {
       const orders = this.#openOrders(run);
@@ -150,6 +161,11 @@ describe('a second run', () => {
       5,
     ],
     ['the leader, after the followers', planOf(limited('followers'), plain('leader', 'web1')), 3],
+    [
+      'a plan without a limit, on the same nodes',
+      planOf(plain('backup', 'web1'), plain('master', 'web2')),
+      2,
+    ],
     ['a probe, a loop and a cleanup', planOf(plain('probe', 'web1'), loop, cleanup('web2')), 6],
   ])('waits for all of %s, and names the first run', async (_, text, orders) => {
     const site = await Site.begin(text);
@@ -166,13 +182,52 @@ describe('a second run', () => {
       expect((await site.status(second)).steps[0]).toMatchObject({
         status: 'waiting',
         waitsForRun: first.run,
-        reason: `waiting for run ${first.run}, which is ahead with this plan on the same nodes`,
+        reason: `waiting for run ${first.run}, which is ahead with this plan on the same nodes: only a run with --beside does not wait`,
       });
       await site.finish(first, 1);
     }
     expect(await site.awaitedBy(second)).toEqual([]);
     await site.finish(second, orders);
     expect((await site.status(second)).outcome).toBe('ok');
+  });
+
+  test('of a plan without a limit keeps its place under a new leader', async () => {
+    const site = await Site.begin(planOf(plain('backup', 'web1'), plain('master', 'web2')), 3);
+    const [first, second] = [await site.start(), await site.start()];
+    await site.finish(first, 1);
+    await site.cluster.plans.loseLeader();
+    await site.pass(5000);
+    expect(site.working(first, second)).toEqual(['web2', '']);
+    expect(await site.awaitedBy(second)).toEqual([first.run]);
+  });
+
+  test.each([
+    ['a loop', loop],
+    ['a step with a limit', limited('web', ', max_failures: 0')],
+  ])('waits for a run that has failed in %s and asks whether to roll back', async (_, web) => {
+    const site = await Site.begin(planOf(web, '{ name: ask, approve: Roll back?, when: web.failed }'));
+    const [first, second] = [await site.start(), await site.start()];
+    await site.finish(first, 1, 'failed');
+    const third = await site.start();
+    expect((await site.status(first)).steps.at(-1)?.asks).toBe('Roll back?');
+    expect(site.working(second, third)).toEqual(['', '']);
+    expect(await site.awaitedBy(second)).toEqual([first.run]);
+    await site.refuse(first, 'no');
+    expect((await site.status(second)).cause).toContain(`run ${first.run} has left web1 half-way`);
+  });
+
+  test('waits for a resumed run that asks before it continues with its half-way node', async () => {
+    const site = await Site.begin(planOf(ask, loop));
+    const failed = await site.start();
+    await site.approve(failed);
+    await site.finish(failed, 1, 'failed');
+    const resumed = await site.cluster.act(resumeRun(site.admin, failed));
+    const second = await site.start();
+    await site.approve(second);
+    expect(await site.awaitedBy(second)).toEqual([resumed.run]);
+    await site.approve(resumed);
+    await site.finish(resumed, 4);
+    expect(site.working(second)).toEqual(['web1']);
   });
 
   test('is listed as waiting, and for which run', async () => {
@@ -457,6 +512,77 @@ describe('a run that has waited', () => {
     expect(site.working({ plan: 'deploy', run: 'next' })).toEqual(['web1']);
   });
 
+  const impatient = one.replaceAll('$node }', '$node, begin_within: 5s }');
+
+  describe.each([
+    ['a step with a limit', limited('update', ', begin_within: 5s, max_failures: 1'), 1],
+    [
+      'a step with retries',
+      limited('update', ', begin_within: 2s, tries: 2, try_sleep: 1s, max_failures: 1'),
+      1,
+    ],
+    ['a loop', loop.replace(/ }$/, ', max_failures: 1 }'), 2],
+  ])('behind %s with a node that is switched off', (_, web, orders) => {
+    test.each(['ends', 'outlasts its window', 'is cancelled'])('continues if that run %s', async (how) => {
+      const site = await Site.begin(planOf(web, plain('report', 'db1')), 1, impatient);
+      site.switchOff('web1');
+      const first = await site.start(how === 'outlasts its window' ? { windowMs: 8000 } : {});
+      const second = await site.start();
+      if (how === 'is cancelled') await site.cancel(first);
+      else {
+        await site.pass(6000);
+        await site.finish(first, orders);
+        if (site.working(first)[0] === 'db1') await site.finish(first, 1, 'failed');
+      }
+      expect((await site.status(first)).outcome).toMatch(/failed|timed_out|cancelled/);
+      await site.pass(6000);
+      expect(site.working(second)).toEqual(['web2']);
+      site.takeWarnings();
+      await site.cancel(await site.start({ parameters: { nodes: 'web1' } }));
+      expect(site.takeWarnings().join()).not.toContain('half-way');
+    });
+  });
+
+  test('continues if the first has failed only for a node that is switched off', async () => {
+    const site = await Site.begin(planOf(limited('update', ', begin_within: 5s')));
+    site.switchOff('web1');
+    const [first, second] = [await site.start(), await site.start()];
+    await site.pass(3000);
+    expect((await site.status(first)).outcome).toBe('failed');
+    expect(site.working(second)).toEqual(['web1']);
+  });
+
+  test('stops for a node that was drained on its balancer, and has then begun no order', async () => {
+    const site = await Site.begin(planOf(loop), 1, impatient.replace('targets: $node', 'targets: db1'));
+    site.switchOff('web1');
+    const [first, second] = [await site.start(), await site.start()];
+    await site.finish(first, 1);
+    await site.pass(6000);
+    expect(await stopOf(site, second)).toBe(`${first.run} has left web1`);
+  });
+
+  test('stops for a node that was lost during an order, and has then missed its retry', async () => {
+    const site = await Site.begin(
+      planOf(limited('update', ', begin_within: 2s, tries: 2, try_sleep: 1s, max_failures: 0')),
+    );
+    const [first, second] = [await site.start(), await site.start()];
+    site.switchOff('web1');
+    await site.finish(first, 1, 'lost');
+    await site.pass(4000);
+    expect(await stopOf(site, second)).toBe(`${first.run} has left web1`);
+  });
+
+  test('stops for a half-way node that the run ahead has found switched off', async () => {
+    const site = await Site.begin(planOf(loop), 1, impatient);
+    const failed = await site.start();
+    await site.finish(failed, 1, 'failed');
+    site.switchOff('web1');
+    await site.start();
+    const third = await site.start();
+    await site.pass(6000);
+    expect(await stopOf(site, third)).toBe(`${failed.run} has left web1`);
+  });
+
   test('continues if the first has tolerated the failure', async () => {
     const site = await Site.begin(planOf(limited('update', ', max_failures: 1')));
     const [first, second] = [await site.start(), await site.start()];
@@ -521,6 +647,37 @@ describe('a run that has waited', () => {
     expect((await site.status(first)).cause).toMatch(
       /half-way, .*; the cleanup undo did not run to the end$/,
     );
+  });
+
+  const rollback = '{ name: undo, command: undo, targets: $nodes, when: web.failed, always: true }';
+
+  test.each([
+    ['a loop', [loop, rollback]],
+    ['a step with a limit', [limited('web'), rollback]],
+    ['the test below it', [loop, plain('smoke', 'db1'), rollback.replace('web.failed', 'smoke.failed')]],
+    [
+      'a loop, by another loop',
+      [loop, '{ name: undo, plan: one, for_each: { node: $nodes }, when: web.failed, always: true }'],
+    ],
+  ])('neither runs nor names the rollback of %s, which has given no order', async (_, steps) => {
+    const site = await Site.begin(planOf(plain('mute', 'db1'), ask, ...steps, cleanup('db1')));
+    const [first] = await stopAfterPreparing(site);
+    expect(site.working(first)).toEqual(['db1']);
+    await site.finish(first, 1);
+    expect((await site.status(first)).cause).toMatch(/half-way, .* and then resume this one$/);
+  });
+
+  test('rolls nothing back if its window has closed in the queue', async () => {
+    const site = await Site.begin(
+      planOf(plain('mute', 'db1'), ask, limited('web'), rollback, cleanup('db1')),
+    );
+    const first = await site.start({ windowMs: 10_000 });
+    await site.finish(first, 1);
+    const second = await site.start();
+    await site.approve(first);
+    await site.pass(8000);
+    await site.finish(second, 1);
+    expect(site.working(first)).toEqual(['db1']);
   });
 
   test('names no cleanup of a loop that no node has entered', async () => {
@@ -651,6 +808,76 @@ describe('with beside', () => {
   });
 });
 
+// Promise: second-runs-wait
+describe.each([
+  ['a file', false],
+  ['a published plan', true],
+])('two schedules of %s that report to one host', (_, published) => {
+  const text = planOf(limited('update'), cleanup('db1')).replace(
+    'TargetSpec, default: "web*"',
+    '"Enum[web1, web2]"',
+  );
+  const begin = async (...groups: readonly string[]): Promise<readonly [Site, ...RunAddress[]]> => {
+    const site = await Site.begin(text, 3);
+    const { admin, cluster } = site;
+    if (published) await cluster.act(publishPlans(admin, { plan: 'deploy' }));
+    const nowMs = await cluster.act(admin.client.clock?.({}) ?? expect.unreachable());
+    for (const [index, nodes] of groups.entries()) {
+      const begins = { kind: 'once', atMs: nowMs + 3000 + 1000 * index } as const;
+      const schedule = {
+        name: `group${index}`,
+        plan: 'deploy',
+        published,
+        parameters: { nodes },
+        begins,
+        zone: 'UTC',
+      };
+      await cluster.act(addSchedule(admin, schedule, nowMs));
+    }
+    await site.pass(6000);
+    return [site, ...cluster.runs.map(({ id }) => ({ plan: 'deploy', run: id }))];
+  };
+
+  test('do not wait for each other, also under a new leader', async () => {
+    const [site, ...runs] = await begin('web1', 'web2');
+    expect(site.working(...runs)).toEqual(['web1', 'web2']);
+    await site.cluster.plans.loseLeader();
+    await site.pass(5000);
+    for (const run of runs) await site.finish(run, 1);
+    expect(site.working(...runs)).toEqual(['db1', 'db1']);
+  });
+
+  test('queue if they roll a common node', async () => {
+    const [site, ...runs] = await begin('web1', 'web1');
+    expect(site.working(...runs)).toEqual(['web1', '']);
+  });
+
+  test("hold up a person's run", async () => {
+    const [site, ...runs] = await begin('web1');
+    expect(site.working(...runs, await site.start({ parameters: { nodes: 'web2' } }))).toEqual(['web1', '']);
+  });
+
+  if (published)
+    test("hold up a request that has only the id of a schedule's", async () => {
+      const [site] = await begin('web1');
+      const { admin, cluster } = site;
+      const atMs = await cluster.act(admin.client.clock?.({}) ?? expect.unreachable());
+      const key = requestKey({
+        plan: 'deploy',
+        realm: 'agents',
+        name: 'dev',
+        id: `schedule-0123456789abcdef-${atMs}`,
+      });
+      const request = writePlanRequest({ kind: 'start', parameters: { nodes: 'web2' }, noop: false, atMs });
+      await cluster.act(cluster.as('dev').client.batch([resolveOperation(key, textOf(request))], {}));
+      await site.pass();
+      expect(site.working(...cluster.runs.map(({ id }) => ({ plan: 'deploy', run: id })))).toEqual([
+        'web1',
+        '',
+      ]);
+    });
+});
+
 describe('nobody waits for', () => {
   test('a run on other nodes, although both drain on one balancer', async () => {
     const site = await Site.begin(planOf(loop));
@@ -674,6 +901,17 @@ describe('nobody waits for', () => {
         `run ${first.run} of this plan has not finished on web1, and this run does not wait`,
       ),
     ]);
+  });
+
+  test.each([
+    ['overlap', 'web2'],
+    ['include them', 'web*'],
+  ])('a run of a plan without a limit, whose nodes only %s', async (_, nodes) => {
+    const site = await Site.begin(planOf(plain('build', '$nodes'), plain('register', 'db1')));
+    const first = await site.start({ parameters: { nodes: 'web1' } });
+    const second = await site.start({ parameters: { nodes } });
+    expect(site.working(first, second)).toEqual(['web1', nodes === 'web2' ? 'web2' : 'web1 web2']);
+    expect(site.takeWarnings()).toEqual([expect.stringContaining('this run does not wait')]);
   });
 
   test('a dry run, which waits for nobody either', async () => {
@@ -782,6 +1020,39 @@ describe('a start names the nodes that were left half-way', () => {
     await site.start();
     expect(site.takeWarnings()).toEqual([
       expect.stringContaining(`run ${first.run} of this plan has left web1`),
+    ]);
+  });
+
+  test('and parses none of the runs that have not rolled them', async () => {
+    const site = await Site.begin(planOf(plain('fetch', 'web*'), limited('update')));
+    const first = await site.start({ parameters: { nodes: 'web1' } });
+    await site.finish(first, 1);
+    await site.finish(first, 1, 'failed');
+    for (let count = 0; count < 3; count += 1)
+      await site.finish(await site.start({ parameters: { nodes: 'db1' } }), 2);
+    const added = vi.spyOn(LastRuns.prototype, 'add');
+    onTestFinished(() => added.mockRestore());
+    await site.start();
+    expect(site.takeWarnings()).toEqual([
+      expect.stringContaining(`run ${first.run} of this plan has left web1`),
+    ]);
+    expect(added.mock.calls.map(([{ id }]) => id)).toEqual([first.run]);
+  });
+
+  test('also if the last run has only inherited them', async () => {
+    const site = await Site.begin(
+      planOf('{ name: probe, command: probe, targets: db1, repeat_on_resume: true }', loop),
+    );
+    const first = await site.start();
+    await site.finish(first, 1);
+    await site.finish(first, 1, 'failed');
+    const resumed = await site.cluster.act(resumeRun(site.admin, first));
+    await site.pass();
+    await site.finish(resumed, 1, 'failed');
+    site.takeWarnings();
+    await site.start();
+    expect(site.takeWarnings()).toEqual([
+      expect.stringContaining(`run ${resumed.run} of this plan has left web1`),
     ]);
   });
 

@@ -7,10 +7,10 @@ import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { FuturestoreError, type Future } from '../../../protocol/index.ts';
 import { ordersOfRunPattern, planResultKey, planRunKey } from '../../../protocol/keys/index.ts';
 import {
+  areRivals,
   autoRerunPlanName,
   boltPlanName,
   isOutcome,
-  isQueued,
   LastRuns,
   nodeNamesText,
   nodesOfRun,
@@ -18,6 +18,7 @@ import {
   readRunFacts,
   rolloutOfOrder,
   rolloutsOf,
+  wouldQueueBehind,
 } from '../../plans/index.ts';
 import type { PlanRun, RunFacts, RunPreview } from '../../plans/index.ts';
 import { warn } from '../context.ts';
@@ -38,7 +39,8 @@ interface NewRun {
   readonly nodes: ReadonlySet<string> | undefined;
   /** Those of its loops and limited steps. */
   readonly rolledNodes: ReadonlySet<string> | undefined;
-  readonly mayQueue: boolean;
+  /** For a run of the same plan that shares a node. */
+  readonly queuesBehind: (other: RunFacts) => boolean;
   readonly resumes?: string | undefined;
 }
 
@@ -55,13 +57,13 @@ const readRecords = async (
 const factsIn = (futures: readonly Future[]): RunFacts | undefined =>
   readRunFacts(new Map(futures.map((future) => [future.key, future])));
 
-const readRun = async (
+const factsWithOrders = async (
   context: Reader,
   address: RunAddress,
+  records: readonly Future[],
   needsOrders: (facts: RunFacts) => boolean,
 ): Promise<RunFacts | undefined> => {
   const { client, timeoutMs } = context;
-  const records = await readRecords(context, address);
   const facts = factsIn(records);
   if (facts === undefined || !needsOrders(facts)) return facts;
   const patterns = [`${planRunKey(address.plan, address.run)}/**`, ordersOfRunPattern(address.run)];
@@ -99,7 +101,7 @@ const unfinishedRunWarning = (run: NewRun, other: RunFacts): string | undefined 
     return isMidRollout(other)
       ? `run ${id} of the plan ${plan} is rolling on ${where}, and this run does not wait for it: cancel one of them, unless both may take nodes out of service at once`
       : undefined;
-  return run.mayQueue && isQueued(other.run)
+  return run.queuesBehind(other)
     ? `run ${id} of this plan has not finished on ${where}: see futurestore plan status ${id}`
     : `run ${id} of this plan has not finished on ${where}, and this run does not wait for it: cancel one of them, unless both may work at once`;
 };
@@ -115,7 +117,9 @@ const warnOfUnfinishedRuns = async (
   );
   const needsOrders = (other: RunFacts): boolean =>
     other.plan !== run.plan && sharedNodes(run, other).size > 0;
-  for (const other of await Promise.all(open.map((address) => readRun(context, address, needsOrders)))) {
+  const read = async (address: RunAddress): Promise<RunFacts | undefined> =>
+    factsWithOrders(context, address, await readRecords(context, address), needsOrders);
+  for (const other of await Promise.all(open.map(read))) {
     const warning = other && unfinishedRunWarning(run, other);
     if (warning !== undefined) warn(context, warning);
   }
@@ -131,12 +135,19 @@ const warnOfHalfWayNodes = async (
   runsOfPlan: readonly KnownRun[],
 ): Promise<void> => {
   const lastRuns = new LastRuns(run.rolledNodes, run.resumes);
+  const read = async (known: KnownRun): Promise<RunFacts | undefined> => {
+    const records = await readRecords(context, known);
+    const [stored, result] = [known.future, known.result].map((one) =>
+      records.find(({ key }) => key === one?.key),
+    );
+    if (!lastRuns.isWorthParsing(known.run, stored, result)) return undefined;
+    return factsWithOrders(context, known, records, (facts) => lastRuns.needsOrdersOf(facts));
+  };
   const unread = runsOfPlan.toSorted((one, other) => endOf(other) - endOf(one));
   // The last run usually answers for all nodes. A node that is new to the plan needs all others, which are read many at a time.
   for (let count = 1; unread.length > 0; count = readsAtOnce) {
     const batch = unread.splice(0, count).filter((known) => lastRuns.dependsOn(endOf(known)));
-    const reads = batch.map((known) => readRun(context, known, (facts) => lastRuns.needsOrdersOf(facts)));
-    for (const facts of await Promise.all(reads)) if (facts !== undefined) lastRuns.add(facts);
+    for (const facts of await Promise.all(batch.map(read))) if (facts !== undefined) lastRuns.add(facts);
   }
   for (const left of lastRuns.leftHalfWay) {
     const id = escapeForTerminal(left.run);
@@ -174,7 +185,7 @@ export const warnOfOtherRuns = async (
     id,
     nodes,
     rolledNodes,
-    mayQueue: isQueued(run),
+    queuesBehind: (other) => areRivals({ plan: run.plan.name, run }, other),
     resumes: run.resumes?.run,
   });
 };
@@ -191,7 +202,7 @@ export const warnInPreview = async (
     plan,
     nodes,
     rolledNodes: nodes,
-    mayQueue: published?.publication.beside !== true,
+    queuesBehind: (other) => published?.publication.beside !== true && wouldQueueBehind(nodes, other.run),
   });
 };
 

@@ -41,6 +41,7 @@ import { sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import { actorOf, missingRight, rightsOf, type Actor, type Rights } from '../runtime/rights.ts';
+import { requestingScheduleId } from '../schedules/schedule-ids.ts';
 import { prepareStart } from '../starts/prepare-start.ts';
 
 const reasonLengthMax = 500;
@@ -186,6 +187,7 @@ function* decideRun(context: JobContext, submission: Authenticated<RunRequest>):
     actor: publisher,
     ciActor,
     id,
+    scheduleId: yield* requestingScheduleId(context.store, parsedKey.id, id),
     atMs,
     windowMs: request.windowMs,
     isPreview,

@@ -25,6 +25,7 @@ export function* readLastRuns(
     if (!lastRuns.dependsOn(endedAtMs)) break;
     const key = planRunKey(plan, id);
     const records = yield* store.collect([key, `${key}/**`], { values: true });
+    if (!lastRuns.isWorthParsing(id, records.get(key), records.get(planResultKey(plan, id)))) continue;
     try {
       let facts = readRunFacts(records);
       if (facts !== undefined && lastRuns.needsOrdersOf(facts)) {

@@ -78,7 +78,7 @@ export const placeWrites = (
 ): readonly RunWrite[] => {
   if (place === undefined) return [];
   const step = placeStepOf(run);
-  const operation = placeWrite(questionKey(plan, id, step), records.questionFutureOf(step), place);
+  const operation = placeWrite(questionKey(plan, id, step), records.questionFutureOf(step), place, run);
   return [{ kind: 'place', operations: [operation] }];
 };
 

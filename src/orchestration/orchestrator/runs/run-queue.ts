@@ -9,7 +9,8 @@
  * |           | nodes that others have left half-way        | the state, and another checks again  | `ended`                             |
  * | `going`   | gives orders; with `stoppedFor`, only those | `going`; or none or `aside`, if it   | `waiting`, `aside`, `ended`         |
  * |           | of its cleanups                             | has given an order since             |                                     |
- * | `aside`   | only waits for an approval                  | `aside`                              | `waiting`, `ended`                  |
+ * | `aside`   | only waits for an approval, and has no      | `aside`                              | `waiting`, `ended`                  |
+ * |           | half-way node                               |                                      |                                     |
  *
  * The order holds even if two servers believe that they lead. A leader that knows a run's rank also knows all lower ones. It lets the run go once
  * each rival with a lower rank has ended or stands aside, and neither is undone:
@@ -22,7 +23,8 @@ import assert from 'node:assert/strict';
 import {
   areRivals,
   cleanupsMissedByCancelling,
-  failedResult,
+  hasHalfWayNode,
+  hasLimit,
   isAtWork,
   isEnding,
   isQueued,
@@ -30,6 +32,7 @@ import {
   repairsFor,
   rolloutOfOrder,
   stoppedForHalfWayNodes,
+  stoppedResult,
 } from '../../plans/index.ts';
 import type { Decision, LeftHalfWay, QueuePlace, RunFacts, RunRecords } from '../../plans/index.ts';
 import type { TurnQueues } from '../../waits/index.ts';
@@ -99,6 +102,8 @@ interface Situation extends Request {
   readonly facts: RunFacts;
   /** What the run would do if nothing held it back. */
   readonly decision: Decision;
+  /** It only waits for an approval, and no other run could take out a second node beside one of its own. */
+  readonly mayStandAside: boolean;
 }
 
 /** `rival` is undefined while runs are being loaded. */
@@ -181,7 +186,9 @@ export class RunQueue {
     const ahead = state === 'aside' ? [] : this.#rivalsAhead(request);
     const place = placeBehind(ahead.at(-1), request);
     const facts = { ...stored, place, hold: undefined };
-    return this.#move(state, { ...request, ahead, place, facts, decision: engine(facts) });
+    const decision = engine(facts);
+    const mayStandAside = decision.isAtApproval === true && !hasHalfWayNode(facts);
+    return this.#move(state, { ...request, ahead, place, facts, decision, mayStandAside });
   }
 
   /** Call it after each round of decisions, and when runs have been loaded. */
@@ -230,7 +237,7 @@ export class RunQueue {
     const { stored, place, facts, decision, nowMs } = situation;
     const move = this.#giveWay(situation);
     if (move !== undefined) return move;
-    const mayStop = place.stoppedFor === undefined && !isEnding(facts, nowMs);
+    const mayStop = hasLimit(facts.run) && place.stoppedFor === undefined && !isEnding(facts, nowMs);
     const obstacles = mayStop ? this.#halfWayObstacles(situation) : [];
     if (obstacles === undefined) return { to: 'next' };
     if (obstacles.length > 0) return this.#stopFor(obstacles, situation);
@@ -242,14 +249,15 @@ export class RunQueue {
     return this.#giveWay(situation) ?? { to: 'going', ruling: { decision: situation.decision } };
   }
 
-  #whileAside({ place, decision }: Situation): Move {
-    if (decision.isAtApproval === true) return { to: 'aside', ruling: { decision } };
+  #whileAside({ place, decision, mayStandAside }: Situation): Move {
+    if (mayStandAside) return { to: 'aside', ruling: { decision } };
     return { to: 'waiting', ruling: { decision: noWrites, place: withState('rejoined', place) } };
   }
 
   /** Undefined unless the run must stand aside or wait. */
-  #giveWay({ run, stored, ahead, place, facts, decision, nowMs, engine }: Situation): Move | undefined {
-    if (decision.isAtApproval === true) {
+  #giveWay(situation: Situation): Move | undefined {
+    const { run, stored, ahead, place, facts, decision, nowMs, engine } = situation;
+    if (situation.mayStandAside) {
       const aside = { ...withState('aside', place), orderCount: run.records.orders.size };
       return { to: 'aside', ruling: { decision, place: aside } };
     }
@@ -273,7 +281,7 @@ export class RunQueue {
     // A repair, or the steps before an approval, may have prepared something.
     if (run.mayStorePlace && cleanupsMissedByCancelling(held).length > 0)
       return { to: 'going', ruling: { decision: noWrites, place: { ...place, stoppedFor } } };
-    return { to: 'ended', ruling: { decision: { ...noWrites, result: failedResult(stored, stoppedFor) } } };
+    return { to: 'ended', ruling: { decision: { ...noWrites, result: stoppedResult(stored, stoppedFor) } } };
   }
 
   /** Whether `run` must wait for its rival. A run that is going waits for no other kind, so there is no cycle. */

@@ -4,7 +4,6 @@
  *
  * An `Occurrence` is one start time of a schedule. The functions only return the operations; the schedules job writes them.
  */
-import { createHash } from 'node:crypto';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { resolveTo } from '../../../protocol/index.ts';
 import { requestKey, parseRequestKey } from '../../../protocol/keys/index.ts';
@@ -16,10 +15,8 @@ import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import { rightsOf } from '../runtime/rights.ts';
 import type { StoreClient } from '../runtime/store-client.ts';
+import { requestIdPrefix } from './schedule-ids.ts';
 import type { Occurrence, ScheduleAction } from './scheduled-run.ts';
-
-const requestIdPrefix = (schedule: string): string =>
-  `schedule-${createHash('sha256').update(schedule).digest('hex').slice(0, 16)}-`;
 
 /** Whether the schedule's previous run has been requested, but not started yet. */
 export function* hasOpenRequest(

@@ -9,6 +9,7 @@ import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import type { Actor } from '../runtime/rights.ts';
 import { prepareStart } from '../starts/prepare-start.ts';
+import { scheduleIdOf } from './schedule-ids.ts';
 
 /** One start time of a schedule. */
 export interface Occurrence {
@@ -36,7 +37,14 @@ export function* scheduledRun(
   const source = { kind: 'schedule', schedule, resumes } as const;
   let problem: string;
   try {
-    const prepared = yield* prepareStart(context, { source, actor, id, atMs, windowMs });
+    const prepared = yield* prepareStart(context, {
+      source,
+      actor,
+      id,
+      atMs,
+      windowMs,
+      scheduleId: scheduleIdOf(name),
+    });
     if ('run' in prepared) return { kind: 'start', run: { plan, id }, operations: prepared.operations };
     problem = prepared.refusal.problems.join('; ');
   } catch (error) {

@@ -33,6 +33,8 @@ interface StartOptions {
   readonly ciActor?: CiActor | undefined;
   /** The new run's id. */
   readonly id: string;
+  /** Set if a schedule starts or requests the run. */
+  readonly scheduleId?: string | undefined;
   /** The run's window, in which targets may start, begins at this cluster time and lasts `windowMs`. */
   readonly atMs: number;
   readonly windowMs: number | undefined;

@@ -12,6 +12,9 @@ import { summarizeStep } from './step-summary.ts';
 import { TargetStates, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
 
+/** How the queue stops a run. */
+export const halfWayStop: Stop = { outcome: 'cancelled', reason: words.besideHalfWayNode };
+
 /** How long after the plan's timeout the run ends, even if a cleanup has not finished. */
 export const cleanupTimeMs = 3_600_000;
 
@@ -27,14 +30,17 @@ const continuesAfter = ({ outcome }: Stop, step: Step): boolean =>
 export const stopOfLoop = ({ stop }: StateFacts, step: Step): Stop | undefined =>
   stop !== undefined && continuesAfter(stop, step) ? undefined : stop;
 
+export const wasStoppedFor = (cause: string, state: StepState): boolean =>
+  [state, ...state.targets.list].some(({ reason }) => reason?.includes(cause));
+
 /** The step's state after the stop. A target with an open order remains unfinished until the run has ended that order. */
 export const stoppedBy = (stop: Stop, prepared: PreparedStep, state: StepState): StepState => {
   const { step, needs, withheldBy, hasStarted, outcome, loop } = state;
   if (continuesAfter(stop, step) || outcome !== undefined || loop !== undefined) return state;
   const states = state.targets.list.map((target): TargetState => {
     if (target.outcome !== undefined || hasOpenOrder(target)) return target;
-    const { attempt, sinceMs, runs, last } = target;
-    return { status: stop.outcome, ...stop, attempt, sinceMs, runs, last };
+    const { attempt, sinceMs, runs, last, isUntouched } = target;
+    return { status: stop.outcome, ...stop, attempt, sinceMs, runs, last, isUntouched };
   });
   const stopped = {
     step,
@@ -46,6 +52,18 @@ export const stoppedBy = (stop: Stop, prepared: PreparedStep, state: StepState):
   };
   if (states.length > 0) return { ...stopped, ...summarizeStep(prepared, states) };
   return { ...stopped, hasStarted, ...stop };
+};
+
+/**
+ * Whether the queue has kept the step from giving any order: by a stop, or by a wait that has used up the window. Such a step has not
+ * failed, and there is nothing to roll back.
+ */
+export const wasKeptBackByQueue = (
+  { stop, place }: StateFacts,
+  { hasStarted, reason }: StepState,
+): boolean => {
+  const hasWaited = place !== undefined && (place.state === 'waiting' || place.waitedMs > 0);
+  return !hasStarted && (stop === halfWayStop || (hasWaited && reason === words.windowClosed));
 };
 
 /**

@@ -10,7 +10,7 @@
  */
 import { interruptsRelay, withdrawnResult, type Order, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, Step } from '../plan.ts';
-import { cleanupTimeMs, unfinishedCleanups } from './cleanups.ts';
+import { cleanupTimeMs, unfinishedCleanups, wasStoppedFor } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
 import { queuedOrderDeadlines, resultGraceMs, withTimeInQueue } from './node-queues.ts';
@@ -19,7 +19,7 @@ import { OrderBuilder, purposeOf, type NewOrder } from './order-builder.ts';
 import { preparedRun } from './prepared-run.ts';
 import { placeRenewedEachMs } from './queue-place.ts';
 import { rerunWaitChanges, type RerunWaitChange } from './rerun-waits.ts';
-import { failedResult, interruptedResult, resultOf } from './result.ts';
+import { interruptedResult, resultOf, stoppedResult } from './result.ts';
 import type { UnclaimedOrder } from './rolling.ts';
 import { failsPlan, isBlockedByWindow } from './rules.ts';
 import { isInProgress, runStateAt, runStateOf, timeoutAtMs } from './run-state.ts';
@@ -37,7 +37,7 @@ export interface Decision {
   readonly ordersToEnd: readonly EndedOrder[];
   /** The approval steps that wait for answers. Absent if there are none. */
   readonly asking?: readonly Step[];
-  /** Nothing is in progress but approvals outside loops, so the run holds up no other. */
+  /** Nothing is in progress but approvals outside loops. */
   readonly isAtApproval?: true;
   /** The waits for reruns that start or time out. Absent if there are none. */
   readonly rerunWaits?: readonly RerunWaitChange[];
@@ -84,7 +84,7 @@ export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decis
   const stoppedFor = facts.place?.stoppedFor;
   if (stoppedFor !== undefined) {
     const isOver = unfinishedCleanups(state).length === 0 || nowMs >= lastMomentOf(facts, nowMs);
-    if (isOver) return finishWith(failedResult(facts, stoppedFor));
+    if (isOver) return finishWith(stoppedResult(facts, stoppedFor));
     return advanceRun(facts, state, { nowMs, leaderSinceMs });
   }
 
@@ -119,9 +119,6 @@ const waitsToCleanUp = ({ hold, orders }: RunFacts, state: RunState): boolean =>
 const isCutShortByItsWindow = (state: StepState): boolean =>
   state.reason === words.windowClosed ||
   state.targets.list.some(({ attempt, reason }) => attempt === 0 && reason === words.windowClosed);
-
-const wasStoppedFor = (cause: string, state: StepState): boolean =>
-  [state, ...state.targets.list].some(({ reason }) => reason?.includes(cause));
 
 /** When the run ends, whatever is still in progress. */
 const lastMomentOf = (facts: RunFacts, nowMs: number): number =>

@@ -18,6 +18,8 @@ export interface RunFacts {
   readonly startedAtMs: number;
   /** The public key of the client that started the run. The run's orders carry it. */
   readonly callerKey?: string;
+  /** Set if a schedule has started the run. It only tells schedules apart. */
+  readonly scheduleId?: string;
   /** `result` and `endedAtMs` are set once the run has finished. */
   readonly result?: PlanResult;
   readonly endedAtMs?: number;
@@ -73,7 +75,7 @@ export interface Hold {
 /** The subset of the facts from which a run's state is derived. `plan check` synthesises these. */
 export interface StateFacts extends Pick<
   RunFacts,
-  'run' | 'id' | 'turns' | 'offline' | 'questions' | 'hold'
+  'run' | 'id' | 'turns' | 'offline' | 'questions' | 'hold' | 'place'
 > {
   /** Set once the run's maintenance window, in which it may start work, has passed. */
   readonly window?: ClosedWindow | undefined;

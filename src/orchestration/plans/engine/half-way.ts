@@ -1,16 +1,15 @@
 /**
  * A node is *half-way* if a run has started its pass through a loop, or through consecutive steps with a limit, and no run has finished that
- * pass. It may be out of service.
+ * pass. It may be out of service. A pass in which certainly no order has begun, as on a node that is switched off, has not started.
  *
  * This follows from a run and its result alone. A resumed run inherits such nodes. They go first in any loop that selects them, and the run
  * fails if none does (`passed-over.ts`).
  */
 import { isLoop, withIterations } from '../loops.ts';
-import type { Outcome } from '../orders/order.ts';
 import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import { halfWayTargetsIn } from './earlier-results.ts';
 import { rolloutsOf } from './rollouts.ts';
 import { canTakeOver, impliedAnswer, isRecoveryStep } from './rules.ts';
-import { leftHalfWayAt, planTimedOut } from './words.ts';
 
 type NodesOfStep = readonly [step: string, nodes: readonly string[]];
 
@@ -19,10 +18,6 @@ export const resultsByName = ({ steps }: PlanResult): ReadonlyMap<string, StepRe
 
 export const inheritedDone = ({ resumes }: PlanRun, step: string): readonly string[] =>
   resumes !== undefined && Object.hasOwn(resumes.done, step) ? (resumes.done[step] ?? []) : [];
-
-/** Whether a target that did not succeed had an order. One without an order was either skipped, or stopped together with the run. */
-export const impliesOrder = (outcome: Outcome, result: PlanResult): boolean =>
-  outcome !== 'skipped' && outcome !== (result.outcome === 'timed_out' ? 'timed_out' : 'cancelled');
 
 /** What a loop has done with its nodes in this run. */
 interface LoopEnd {
@@ -36,23 +31,19 @@ interface LoopEnd {
 export const loopEnds = (run: PlanRun, result: PlanResult): readonly LoopEnd[] => {
   const results = resultsByName(result);
   const loops = withIterations(run.plan.steps).filter(({ step }) => isLoop(step));
-  return loops.map(({ step: loop, iterations }) => {
-    const { done = [], halfDone = [], leftOut = {} } = results.get(loop.name) ?? {};
-    const [doneNow, doneBefore] = [new Set(done), new Set(inheritedDone(run, loop.name))];
+  return loops.map((outline) => {
+    const { step: loop, iterations } = outline;
+    const own = results.get(loop.name);
+    const [doneNow, doneBefore] = [new Set(own?.done), new Set(inheritedDone(run, loop.name))];
     const finished = iterations
       .filter(({ node }) => doneNow.has(node) && !doneBefore.has(node))
       .filter(({ steps }) => steps.some(({ name }) => (results.get(name)?.done.length ?? 0) > 0));
-    const isInterrupted = (node: string): boolean => {
-      const { outcome, cause = '' } = leftOut[node] ?? {};
-      const wasInside =
-        cause.startsWith(leftHalfWayAt('')) || cause.includes(planTimedOut(run.plan.timeoutMs));
-      return outcome === 'cancelled' || wasInside;
-    };
+    const { interrupted = [], failed = [] } = own ? halfWayTargetsIn(outline, own, result, results) : {};
     return {
       loop,
       finished: new Set(finished.map(({ node }) => node)),
-      interrupted: halfDone.filter(isInterrupted),
-      failed: new Set(halfDone.filter((node) => !isInterrupted(node))),
+      interrupted,
+      failed: new Set(failed),
     };
   });
 };
@@ -88,19 +79,15 @@ const limitedStepEnds = (run: PlanRun, result: PlanResult): readonly LimitedStep
   return steps.map((step) => {
     const own = results.get(step.name);
     if (own === undefined) return { step, begun: [], unfinished: step.targets };
-    const { outcome, done, leftOut, interrupted = [], recompare = [], ruledOut = [] } = own;
-    const outcomes = new Map(Object.entries(leftOut));
+    const { outcome, done, leftOut, recompare = [], ruledOut = [] } = own;
     // A step that the run has excluded lists no target.
-    if (outcome === 'skipped' && done.length + outcomes.size === 0)
+    if (outcome === 'skipped' && done.length + Object.keys(leftOut).length === 0)
       return { step, begun: [], unfinished: [] };
     const succeeded = new Set(done);
     const unfinished = step.targets.filter((node) => !succeeded.has(node));
     const withoutOrder = new Set([...inheritedDone(run, step.name), ...recompare, ...ruledOut]);
-    const begun = [
-      ...done.filter((node) => !withoutOrder.has(node)),
-      ...unfinished.filter((node) => impliesOrder(outcomes.get(node)?.outcome ?? outcome, result)),
-      ...interrupted,
-    ];
+    const { interrupted, failed } = halfWayTargetsIn({ step, iterations: [] }, own, result, results);
+    const begun = [...done.filter((node) => !withoutOrder.has(node)), ...failed, ...interrupted];
     return { step, begun, unfinished };
   });
 };

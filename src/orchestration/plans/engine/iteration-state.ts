@@ -1,12 +1,13 @@
 /** The state of one node's pass through a loop's sub-plan (`../loops.ts`): that of its steps, and their sum as a target of the loop. */
 import { isOk } from '../orders/order.ts';
 import { parseStepName } from '../loops.ts';
+import { wasStoppedFor } from './cleanups.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
 import { wasNeverBegun } from './order-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
 import { isUncaughtFailure } from './rules.ts';
 import type { StepState } from './step-state.ts';
-import { isActive, noTargets, TargetStates, type TargetState } from './target-state.ts';
+import { isActive, isTouched, noTargets, TargetStates, type TargetState } from './target-state.ts';
 import { unchangedState } from './unstarted-targets.ts';
 import * as words from './words.ts';
 
@@ -67,7 +68,7 @@ export const iterationState = (
   const found = [...orders.values()].filter((order) => order !== undefined);
   const state: IterationState = {
     steps,
-    target: summaryOf(steps),
+    target: summaryOf(facts, steps),
     hasEntered: found.some(({ kind }) => kind !== 'withdrawn'),
     hasBegun: found.some((order) => order.kind !== 'offered' && !wasNeverBegun(order)),
     hasFailed: steps.some(isCertainToFail),
@@ -84,12 +85,13 @@ const isCertainToFail = ({ step, targets, outcome, isExcluded, mayBeExcluded }: 
   return !step.catchErrors && failed.length > (step.maxFailures ?? 0);
 };
 
-const summaryOf = (steps: readonly StepState[]): TargetState => {
+const summaryOf = ({ run }: StateFacts, steps: readonly StepState[]): TargetState => {
   const targets = steps.flatMap((state) => state.targets.list);
   const times = targets.flatMap(({ sinceMs }) => sinceMs ?? []);
   const sinceMs = times.length === 0 ? undefined : times.reduce((a, b) => Math.max(a, b));
   const attempt = targets.some((target) => target.attempt > 0) ? 1 : 0;
-  const common = { attempt, sinceMs, runs: [] };
+  const isUntouched = attempt > 0 && !targets.some(isTouched);
+  const common = { attempt, sinceMs, runs: [], ...(isUntouched && { isUntouched }) };
 
   const unfinished = steps.filter(({ outcome }) => outcome === undefined);
   const [firstUnfinished] = unfinished;
@@ -111,7 +113,15 @@ const summaryOf = (steps: readonly StepState[]): TargetState => {
   // `skipped` would mean that the node has not started.
   const status = outcome === 'skipped' ? 'failed' : outcome;
   const sharedStep = { ...step, name: parseStepName(step.name).shared };
-  return { ...common, status, outcome: status, reason: words.stepFailed(sharedStep, outcome, reason) };
+  const isInterrupted =
+    outcome === 'cancelled' || wasStoppedFor(words.planTimedOut(run.plan.timeoutMs), cause);
+  return {
+    ...common,
+    status,
+    outcome: status,
+    reason: words.stepFailed(sharedStep, outcome, reason),
+    ...(isInterrupted && { isInterrupted }),
+  };
 };
 
 type WhyIdle = { readonly state: TargetState } | { readonly excludedBecause: string };

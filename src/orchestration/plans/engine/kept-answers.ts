@@ -8,7 +8,7 @@
  */
 import { isResultOfLoop } from '../loops.ts';
 import type { Comparison, PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
-import { impliesOrder } from './half-way.ts';
+import { impliesOrder } from './earlier-results.ts';
 import { workedTargets } from './recompare.ts';
 import { impliedAnswer } from './rules.ts';
 

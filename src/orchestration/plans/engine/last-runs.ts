@@ -3,10 +3,13 @@
  * that has started a loop or a limited step there: a run on other nodes repairs nothing.
  *
  * A start warns of such nodes, and a run that has waited stops for them. Both read the plan's runs from the store, the unfinished ones
- * first and then the last to end, for as long as `dependsOn` says so.
+ * first and then the last to end, for as long as `dependsOn` says so. A node that was never rolled keeps that true to the end,
+ * so they parse only the runs that `isWorthParsing` selects.
  */
+import type { Future } from '../../../protocol/index.ts';
 import { parseOrderKey } from '../../../protocol/keys/index.ts';
 import type { PlanResult } from '../plan.ts';
+import { nodesPerhapsRolled } from '../records/rolled-nodes.ts';
 import { cancellationRecord } from '../runs/cancellation.ts';
 import type { RunFacts } from './facts.ts';
 import { rolledNodes } from './half-way.ts';
@@ -59,6 +62,13 @@ export class LastRuns {
   /** Whether a run that had ended by this time can change the answer. */
   dependsOn(endedAtMs: number): boolean {
     return this.#nodes === undefined || [...this.#nodes].some((node) => this.#isOpen(node, endedAtMs));
+  }
+
+  /** False if the run with these futures certainly cannot change the answer. */
+  isWorthParsing(id: string, run: Future | undefined, result: Future | undefined): boolean {
+    if (run?.value === undefined || result?.value === undefined || this.#resumed.has(id)) return true;
+    const nodes = nodesPerhapsRolled(run.value, result.value);
+    return nodes === undefined || nodes.some((node) => this.#isOpen(node, result.changedAtMs));
   }
 
   /** Whether to read the run's orders before `add`. Those of a run that succeeded in one go add nothing. */

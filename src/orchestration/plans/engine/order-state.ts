@@ -24,8 +24,8 @@ interface Finished {
 }
 
 export type OpenOrderState =
-  /** It waits for its node. */
-  | (Open & { readonly kind: 'offered'; readonly begunAtMs?: undefined })
+  /** It waits for its node. `isMissedLater`: this is a past state, and the node never claimed it. */
+  | (Open & { readonly kind: 'offered'; readonly begunAtMs?: undefined; readonly isMissedLater?: true })
   /** `claimed`: the node prepares it. `started`: the work may have begun, so it is never started again. */
   | (Open & { readonly kind: 'claimed' | 'started'; readonly begunAtMs: number });
 
@@ -48,6 +48,10 @@ export const isInProgress = ({ kind }: OrderState): boolean => kind === 'claimed
 
 /** The order has finished without the node's verdict, and nothing ran. */
 export const wasNeverBegun = ({ kind }: OrderState): boolean => kind === 'withdrawn' || kind === 'missed';
+
+/** False only if it is certain that nothing has run or will run. A node can claim an offered order at any moment. */
+export const mayBegin = (state: OrderState): boolean =>
+  state.kind === 'offered' ? state.isMissedLater !== true : !wasNeverBegun(state);
 
 /** The order's status, in the words of a target's status. */
 export const orderStatusOf = (state: OrderState): OrderResult['outcome'] | 'ordered' | 'working' =>

@@ -1,8 +1,9 @@
 /**
  * A run's place in the queue (`queue.ts`). A run that has neither waited nor stood aside has no record.
  *
- * It is stored under the question key of the run's first loop or limited step: only the servers can write there, and older ones delete it
- * with its run. A leader without the queue stores only `waitsForRun` there, while it holds back the run's loops and limited steps.
+ * It is stored under the question key of the run's first loop or limited step, or else of its first step with targets: only the servers can
+ * write there, and older ones delete it with its run.
+ * A leader without the queue stores only `waitsForRun` there, while it holds back the run's loops and limited steps.
  */
 import { orchestratorName } from '../../../protocol/events/index.ts';
 import { resolveTo, type Future, type Operation } from '../../../protocol/index.ts';
@@ -12,12 +13,13 @@ import type { PlanRun } from '../plan.ts';
 import { encodeValidated, integerFromZero, readJson } from '../records/json.ts';
 import { recordContentType } from '../records/orders.ts';
 import type { QueuePlace } from './facts.ts';
+import { hasLimit } from './queue.ts';
 import { rolloutsOf } from './rollouts.ts';
 
 /** A waiting run renews its record this often, and with it the deadline of its result. */
 export const placeRenewedEachMs = 3_600_000;
 
-const schema = object({
+const placeFields = {
   state: optional(oneOf(['waiting', 'going', 'aside', 'rejoined', 'partly_waiting'])),
   rank: optional(integerFromZero),
   waitedMs: optional(integerFromZero),
@@ -25,11 +27,16 @@ const schema = object({
   waitsForRun: optional(text),
   orderCount: optional(integerFromZero),
   stoppedFor: optional(text),
-});
+};
+
+/** A leader that queues only plans with a limit would obey another run's record for ever. So that record is nested, and unseen by it. */
+const schema = object({ ...placeFields, withoutLimit: optional(object(placeFields)) });
 
 type StoredPlace = { readonly [Field in keyof QueuePlace]?: QueuePlace[Field] | undefined };
 
-const readStored = (value: Uint8Array): RecordReadResult<StoredPlace> =>
+type StoredRecord = StoredPlace & { readonly withoutLimit?: StoredPlace | undefined };
+
+const readStored = (value: Uint8Array): RecordReadResult<StoredRecord> =>
   readJson(value, 'the place in the queue', schema);
 
 /** The step whose question key has the record. It has targets, so it asks no question itself. */
@@ -42,8 +49,9 @@ export const readPlace = (future: Future | undefined, run: Future): QueuePlace |
     return undefined;
   const read = readStored(future.value);
   if (!read.ok) return undefined;
-  const { state, rank = future.revision, waitedMs = 0, waitsForRun } = read.value;
-  if (state !== undefined) return { ...read.value, state, rank, waitedMs };
+  const stored = read.value.withoutLimit ?? read.value;
+  const { state, rank = future.revision, waitedMs = 0, waitsForRun } = stored;
+  if (state !== undefined) return { ...stored, state, rank, waitedMs };
   if (waitsForRun === undefined) return undefined;
   return { state: 'partly_waiting', rank: run.revision, waitedMs, sinceMs: future.changedAtMs, waitsForRun };
 };
@@ -53,8 +61,14 @@ export const awaitedRunIn = (place: QueuePlace | undefined): string | undefined 
   place?.state === 'waiting' ? place.waitsForRun : undefined;
 
 /** The write that stores a new version, if `before` is still the current one. A run that rejoins gets the revision of this write as its rank. */
-export const placeWrite = (key: string, before: Future | undefined, place: QueuePlace): Operation => {
-  const stored = place.state === 'rejoined' ? { ...place, rank: undefined } : place;
+export const placeWrite = (
+  key: string,
+  before: Future | undefined,
+  place: QueuePlace,
+  run: PlanRun,
+): Operation => {
+  const fields = place.state === 'rejoined' ? { ...place, rank: undefined } : place;
+  const stored: StoredRecord = hasLimit(run) ? fields : { withoutLimit: fields };
   return resolveTo(key, encodeValidated('place in the queue', stored, readStored), {
     contentType: recordContentType,
     supersede: true,

@@ -9,26 +9,30 @@ import type { PlanRun, Step } from '../plan.ts';
 import { isAdHoc } from '../runs/run-title.ts';
 import { isPlainCleanup } from './cleanups.ts';
 import type { Hold, RunFacts } from './facts.ts';
+import { rolledNodes } from './half-way.ts';
 import { preparedRun } from './prepared-run.ts';
+import { cancelledResult } from './result.ts';
 import { rolloutsOf } from './rollouts.ts';
 import { failsPlan, isLimited, isRecoveryStep } from './rules.ts';
 import { isInProgress, runStateAt } from './run-state.ts';
 
 interface Membership {
   readonly nodes: ReadonlySet<string>;
+  readonly hasLimit: boolean;
   readonly isQueued: boolean;
 }
 
 const memberships = new WeakMap<PlanRun, Membership>();
 
 const findMembership = ({ plan, noop, skip, beside }: PlanRun): Membership => {
-  if (noop || isAdHoc(plan)) return { nodes: new Set(), isQueued: false };
+  if (noop || isAdHoc(plan)) return { nodes: new Set(), hasLimit: false, isQueued: false };
   const skipped = new Set(skip);
   const steps = plan.steps.filter(
     (step) => step.iteration === undefined && !step.noop && !skipped.has(step.name),
   );
   const nodes = new Set(steps.flatMap(({ targets }) => targets));
-  return { nodes, isQueued: beside !== true && nodes.size > 0 && plan.steps.some(isLimited) };
+  const hasLimit = plan.steps.some(isLimited);
+  return { nodes, hasLimit, isQueued: beside !== true && nodes.size >= (hasLimit ? 1 : 2) };
 };
 
 const membershipOf = (run: PlanRun): Membership => {
@@ -43,20 +47,48 @@ export const nodesOfRun = (run: PlanRun): ReadonlySet<string> => membershipOf(ru
 /** Whether the run waits for its rivals, and they for it. */
 export const isQueued = (run: PlanRun): boolean => membershipOf(run).isQueued;
 
-const overlaps = new WeakMap<PlanRun, WeakMap<PlanRun, boolean>>();
+/** Whether its plan has a loop, or a step with a limit. */
+export const hasLimit = (run: PlanRun): boolean => membershipOf(run).hasLimit;
 
-/** *Rivals* are queued runs of one plan that share a node. They go one at a time. */
-export const areRivals = (
-  one: Pick<RunFacts, 'plan' | 'run'>,
-  other: Pick<RunFacts, 'plan' | 'run'>,
-): boolean => {
-  if (one.plan !== other.plan || !isQueued(one.run) || !isQueued(other.run)) return false;
-  const theirs = nodesOfRun(other.run);
-  const known = overlaps.get(one.run) ?? new WeakMap<PlanRun, boolean>();
-  const overlap = known.get(other.run) ?? [...nodesOfRun(one.run)].some((node) => theirs.has(node));
-  overlaps.set(one.run, known.set(other.run, overlap));
-  return overlap;
+const areSame = (one: ReadonlySet<string>, other: ReadonlySet<string>): boolean =>
+  one.size === other.size && [...one].every((node) => other.has(node));
+
+/** Whether a person's start of the same plan would queue behind `other`, with which it shares one of these nodes. Undefined nodes can be any. */
+export const wouldQueueBehind = (nodes: ReadonlySet<string> | undefined, other: PlanRun): boolean =>
+  isQueued(other) && (hasLimit(other) || nodes === undefined || areSame(nodes, nodesOfRun(other)));
+
+type Identity = Pick<RunFacts, 'plan' | 'run' | 'scheduleId'>;
+
+const haveConflict = (one: Identity, other: Identity): boolean => {
+  // Without a limit, a plan can still keep a group in service by the order of its steps. But runs that merely overlap may need each other.
+  if (!hasLimit(one.run) || !hasLimit(other.run)) return areSame(nodesOfRun(one.run), nodesOfRun(other.run));
+  // Two schedules meet in every window, so a shared monitoring host would let one use up the other's time for ever.
+  const areOfTwoSchedules =
+    one.scheduleId !== undefined && other.scheduleId !== undefined && one.scheduleId !== other.scheduleId;
+  const nodesOf = ({ run }: Identity): ReadonlySet<string> =>
+    areOfTwoSchedules ? rolloutsOf(run).nodes : nodesOfRun(run);
+  const theirs = nodesOf(other);
+  return [...nodesOf(one)].some((node) => theirs.has(node));
 };
+
+const rivalries = new WeakMap<PlanRun, WeakMap<PlanRun, boolean>>();
+
+/**
+ * *Rivals* go one at a time. They are queued runs of one plan that:
+ * - share a node, if the plan has a limit. Runs of different schedules must roll that node.
+ * - have exactly the same nodes, and at least two, if it has none.
+ */
+export const areRivals = (one: Identity, other: Identity): boolean => {
+  if (one.plan !== other.plan || !isQueued(one.run) || !isQueued(other.run)) return false;
+  const known = rivalries.get(one.run) ?? new WeakMap<PlanRun, boolean>();
+  const answer = known.get(other.run) ?? haveConflict(one, other);
+  rivalries.set(one.run, known.set(other.run, answer));
+  return answer;
+};
+
+/** Whether the run would leave a node half-way if it ended now. */
+export const hasHalfWayNode = (facts: RunFacts): boolean =>
+  hasLimit(facts.run) && rolledNodes(facts.run, cancelledResult(facts, '')).halfWay.size > 0;
 
 /** Whether a waiting run has work to finish, such as a repair that sleeps before its next try. An approval outside a loop is no work. */
 export const isAtWork = (facts: RunFacts, nowMs: number): boolean =>

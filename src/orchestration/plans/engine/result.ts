@@ -5,12 +5,13 @@ import { isLoop, parseStepName } from '../loops.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, Step, StepResult } from '../plan.ts';
 import { storedResultBytes } from '../records/plans.ts';
-import { unfinishedCleanups } from './cleanups.ts';
+import { halfWayStop, unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { finalAnswers } from './final-answers.ts';
-import { concurrencyOf, isRecoveryStep, stepsToRepeat } from './rules.ts';
+import { isLimited, isRecoveryStep, stepsToRepeat } from './rules.ts';
 import { runStateOf } from './run-state.ts';
 import type { RunState, StepState } from './step-state.ts';
+import { isTouched, type TargetState } from './target-state.ts';
 import { causeSentence, leftHalfWayAt, tooManyFailuresToList, withMissedCleanups } from './words.ts';
 
 type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
@@ -29,6 +30,17 @@ export const restoredResult = (facts: RunFacts, atMs: number): PlanResult => ({
 /** The result of a run that cannot continue. */
 export const failedResult = (facts: RunFacts, cause: string): PlanResult =>
   interruptedResult(runStateOf(facts), 'failed', cause);
+
+/** The result of a run that the queue has stopped. Its cause names no rollback for which the stop has left nothing to undo. */
+export const stoppedResult = (facts: RunFacts, cause: string): PlanResult => {
+  const state = runStateOf(facts);
+  const needless = new Set<string>();
+  for (const { step, isExcluded } of runStateOf({ ...facts, stop: halfWayStop }).currentSteps)
+    if (isExcluded && isRecoveryStep(step)) needless.add(step.name);
+  for (const { step, hasStarted } of state.currentSteps) if (hasStarted) needless.delete(step.name);
+  const missed = missedCleanups(state).filter((name) => !needless.has(name));
+  return resultOf(state, 'failed', withMissedCleanups(cause, missed));
+};
 
 /** The result of a run that ends at once. Its cause names the cleanups that this prevents, unless no work has started. */
 export const interruptedResult = (
@@ -70,12 +82,11 @@ export const resultOf = (
   const repeated = stepsToRepeat(steps.map(({ step }) => step));
   const stepResults = steps.map((state, index): StepResult => {
     const unordered = unorderedUndoTargets(state);
-    const interrupted = interruptedTargets(state);
     const result = {
       ...stepResult(state, unfinished),
       ...(unordered.length > 0 && { unordered }),
       ...(isLoop(state.step) && { halfDone: unfinishedNodes(state) }),
-      ...(interrupted.length > 0 && { interrupted }),
+      ...(isLimited(state.step) && state.step.iteration === undefined && halfWayTargets(state)),
     };
     if (state.step.only === undefined) return result;
     return { ...result, ...finalAnswers(state, stepsVisibleTo(steps, index), repeated.has(state.step.name)) };
@@ -99,13 +110,16 @@ const unfinishedNodes = ({ step, targets }: StepState): readonly string[] =>
     return attempt > 0 && !isOk(outcome);
   });
 
-const interruptedTargets = (state: StepState): readonly string[] => {
-  const { step, targets } = state;
-  if (isLoop(step) || step.iteration !== undefined || concurrencyOf(step) === Infinity) return [];
-  return unfinishedNodes(state).filter((node) => {
-    const { outcome = 'cancelled' } = targets.get(node) ?? {};
-    return outcome === 'cancelled' || outcome === 'timed_out';
-  });
+const halfWayTargets = ({ step, targets }: StepState): Pick<StepResult, 'interrupted' | 'failed'> => {
+  const wasInterrupted = ({ outcome, isInterrupted }: TargetState): boolean =>
+    outcome === undefined ||
+    (isLoop(step) ? isInterrupted === true : outcome === 'cancelled' || outcome === 'timed_out');
+  const interrupted: string[] = [];
+  const failed: string[] = [];
+  for (const [index, target] of targets.list.entries())
+    if (isTouched(target) && !isOk(target.outcome ?? 'cancelled'))
+      (wasInterrupted(target) ? interrupted : failed).push(step.targets[index] ?? '');
+  return { ...(interrupted.length > 0 && { interrupted }), failed };
 };
 
 /** A step inside a loop sees only those of its own iteration, which are listed together. */
@@ -129,7 +143,7 @@ export const stepResult = (
   const leftOut: [string, OutcomeWithCause][] = [];
   for (const [index, target] of targets.list.entries()) {
     const node = step.targets[index] ?? '';
-    if (target.step !== undefined && target.attempt > 0)
+    if (target.step !== undefined && isTouched(target))
       leftOut.push([node, withCause(unfinished.outcome, leftHalfWayAt(parseStepName(target.step).shared))]);
     else if (target.outcome === undefined) leftOut.push([node, unfinished]);
     else if (!isOk(target.outcome)) leftOut.push([node, withCause(target.outcome, target.reason)]);
@@ -164,8 +178,10 @@ const shrinkToFit = (result: PlanResult): PlanResult => {
     const shorter = { ...result, steps: result.steps.map((step) => withShortCauses(step, length)) };
     if (!isTooLong(shorter)) return shorter;
   }
-  // Keep only what a resumed run needs. That is never larger than the plan, so it fits.
-  return { ...result, steps: result.steps.map(withoutFailedTargets) };
+  const steps = result.steps.map(withoutFailedTargets);
+  if (!isTooLong({ ...result, steps })) return { ...result, steps };
+  // Keep only what a resumed run needs. That is never larger than the plan, so it fits. All unfinished targets then count as half-way.
+  return { ...result, steps: steps.map(({ failed: _, ...step }) => step) };
 };
 
 const withShortCauses = (step: StepResult, length: number): StepResult => ({
@@ -186,6 +202,7 @@ const withoutFailedTargets = ({
   due,
   halfDone,
   interrupted,
+  failed,
   recompare,
   ruledOut,
   leftOut,
@@ -204,6 +221,7 @@ const withoutFailedTargets = ({
     ...(ruledOut && { ruledOut }),
     ...(halfDone && { halfDone }),
     ...(interrupted && { interrupted }),
+    ...(failed && { failed }),
     leftOut: {},
   };
 };

@@ -20,6 +20,7 @@ import { approvalBy } from '../approvals/tally.ts';
 import { callerKeyOf } from '../orders/caller-key.ts';
 import type { Plan, PlanResult, PlanRun, Step } from '../plan.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
+import { scheduleIdIn } from '../runs/run-start.ts';
 import type { Approval, QueuePlace, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';
 import { unlimitedAmong } from './queue.ts';
@@ -154,32 +155,36 @@ export class RunRecords {
 
   /** Undefined if there is no run, or `problem` is set. */
   get facts(): RunFacts | undefined {
-    const { run, plan = '', result } = this.#owningPlan ?? {};
-    const parsed = this.#readRun();
-    if (run === undefined || parsed?.ok !== true) return undefined;
+    const { run, result } = this.#owningPlan ?? {};
+    const { identity } = this;
+    if (run === undefined || identity === undefined) return undefined;
     // The caller key identifies the client that started the run. It is stored as a parameter of the content type.
     const callerKey = callerKeyOf(run.contentType);
     this.#parsedResult ??= readResult(result);
     return {
       ...(callerKey !== undefined && { callerKey }),
-      run: parsed.value,
-      plan,
-      id: parsePlanKey(run.key)?.run ?? '',
+      ...identity,
       startedAtMs: run.changedAtMs,
       ...this.#parsedResult,
       orders: this.#orders.facts,
-      ...this.#approvalFacts(run, parsed.value),
-      ...this.#rerunWaitFacts(run, parsed.value),
-      ...this.#queueFacts(parsed.value),
+      ...this.#approvalFacts(run, identity.run),
+      ...this.#rerunWaitFacts(run, identity.run),
+      ...this.#queueFacts(identity.run),
     };
   }
 
   /** The facts that never change, without the cost of `facts`. */
-  get identity(): Pick<RunFacts, 'plan' | 'id' | 'run'> | undefined {
+  get identity(): Pick<RunFacts, 'plan' | 'id' | 'run' | 'scheduleId'> | undefined {
     const { run, plan = '' } = this.#owningPlan ?? {};
     const parsed = this.#readRun();
     if (run === undefined || parsed?.ok !== true) return undefined;
-    return { plan, id: parsePlanKey(run.key)?.run ?? '', run: parsed.value };
+    const scheduleId = scheduleIdIn(run.contentType);
+    return {
+      plan,
+      id: parsePlanKey(run.key)?.run ?? '',
+      run: parsed.value,
+      ...(scheduleId !== undefined && { scheduleId }),
+    };
   }
 
   /** The run's place in the queue, without the cost of `facts`. */

@@ -10,7 +10,7 @@ import { tallyText } from '../approvals/tally.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
 import { isLoop } from '../loops.ts';
 import { isNodeWork, type Condition, type Step } from '../plan.ts';
-import { stoppedBy, whySubPlanNeverStarted } from './cleanups.ts';
+import { halfWayStop, stoppedBy, wasKeptBackByQueue, whySubPlanNeverStarted } from './cleanups.ts';
 import type { RunFacts, StateFacts, Stop } from './facts.ts';
 import { excludedLoop, loopProgress } from './loop-progress.ts';
 import { fateInExcludedLoop } from './passed-over.ts';
@@ -56,7 +56,7 @@ export const timeoutAtMs = ({ run, startedAtMs, place }: Clock, nowMs: number): 
   startedAtMs + run.plan.timeoutMs + (place?.waitedMs ?? 0) + Math.max(0, nowMs - (place?.sinceMs ?? nowMs));
 
 const stopAt = (facts: Clock, nowMs: number): Stop | undefined => {
-  if (facts.place?.stoppedFor !== undefined) return { outcome: 'cancelled', reason: words.besideHalfWayNode };
+  if (facts.place?.stoppedFor !== undefined) return halfWayStop;
   if (nowMs < timeoutAtMs(facts, nowMs)) return undefined;
   return { outcome: 'timed_out', reason: words.planTimedOut(facts.run.plan.timeoutMs) };
 };
@@ -122,7 +122,7 @@ const stepStateOf = (
     withheldBy: by,
   });
   if (isSkipped) return excluded(words.skippedByOperator, 'skip');
-  const inclusion = inclusionOf(step, earlier);
+  const inclusion = inclusionOf(facts, step, earlier);
   const gates = new Gates(
     inclusion.kind === 'unknown'
       ? waitsFor(words.waitsForStep(inclusion.step))
@@ -206,7 +206,11 @@ type Inclusion =
   | { readonly kind: 'unknown'; readonly step: string }
   | { readonly kind: 'out'; readonly condition: Condition };
 
-const inclusionOf = ({ when }: Step, earlier: ReadonlyMap<string, StepState>): Inclusion => {
+const inclusionOf = (
+  facts: StateFacts,
+  { when }: Step,
+  earlier: ReadonlyMap<string, StepState>,
+): Inclusion => {
   let inclusion: Inclusion = { kind: 'in' };
   for (const condition of when) {
     const tested = condition.steps.flatMap((name) => earlier.get(name) ?? []);
@@ -216,7 +220,11 @@ const inclusionOf = ({ when }: Step, earlier: ReadonlyMap<string, StepState>): I
       // A later condition may already exclude the step.
       continue;
     }
-    const votes = tested.map((state) => voteOf(condition, state.step, endOf(state)));
+    const votes = tested.map((state) =>
+      condition.is === 'failed' && wasKeptBackByQueue(facts, state)
+        ? 'neither'
+        : voteOf(condition, state.step, endOf(state)),
+    );
     if (!conditionHolds(votes)) return { kind: 'out', condition };
   }
   return inclusion;

@@ -12,7 +12,7 @@ import { isNodeWork, type Step } from '../plan.ts';
 import type { TargetStatus, TargetView } from '../runs/view.ts';
 import { type Work } from '../orders/work.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
-import { wasNeverBegun } from './order-state.ts';
+import { mayBegin, wasNeverBegun } from './order-state.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import type { WithheldBy } from './unknown-results.ts';
 import {
@@ -52,6 +52,10 @@ export interface TargetState {
   readonly awaitsMembers?: true;
   /** It has failed because the node did not start an order. */
   readonly neverBegun?: true;
+  /** It has had orders, and certainly none of them has begun. For a node of a loop, that includes the orders to other nodes. */
+  readonly isUntouched?: true | undefined;
+  /** For a node of a loop that did not succeed: the run's end has stopped it, and no failure of its own. */
+  readonly isInterrupted?: true;
   /** It is `unchanged` without an order, because one of the step's comparisons is false. */
   readonly isUnselected?: true;
 }
@@ -85,6 +89,8 @@ interface LatestAttempt {
   /** The number of attempts at the phase so far. Withdrawn orders do not count. */
   readonly attempt: number;
   readonly latestOrder: OrderFacts;
+  /** Certainly none of the phase's orders has begun. */
+  readonly isUntouched: boolean;
   /** The ids of the target's Puppet runs up to this attempt, including those of earlier phases. */
   readonly runs: readonly string[];
   /** Set if another attempt follows. */
@@ -101,6 +107,10 @@ interface Target {
 export const isActive = ({ outcome, attempt, next, turn, awaitsMembers }: TargetState): boolean =>
   outcome === undefined &&
   (attempt > 0 || next !== undefined || turn !== undefined || awaitsMembers === true);
+
+/** Whether work may have begun for the target in this run. */
+export const isTouched = ({ attempt, isUntouched }: TargetState): boolean =>
+  attempt > 0 && isUntouched !== true;
 
 /** The states of all targets of a step, in the order of the step. */
 export class TargetStates {
@@ -146,7 +156,9 @@ export const targetStateFromOrders = (
   if (!isNodeWork(work)) return { status: 'working', attempt: 1, runs: [] };
   const target: Target = { facts, step, node };
   const workPhase: Phase = { kind: 'work', name, work, tries, trySleepMs };
-  let state = stateOfAttempt(step, workPhase, latestAttempt(target, workPhase, firstOrder));
+  const latest = latestAttempt(target, workPhase, firstOrder);
+  let state = stateOfAttempt(step, workPhase, latest);
+  if (latest.isUntouched && !hasSucceeded(state)) return { ...state, isUntouched: true };
   if (reboot !== undefined && hasSucceeded(state)) {
     const phase: Phase = { kind: 'reboot', name: `${name}.reboot`, work: reboot, tries: 1, trySleepMs: 0 };
     state = stateInLaterPhase(target, phase, state);
@@ -201,17 +213,19 @@ const latestAttempt = (
   const runs = [...earlierRuns];
   let latestOrder = firstOrder;
   let attempt = 0;
+  let isUntouched = true;
   for (let orderNumber = 1; ; orderNumber += 1) {
     if (!wasWithdrawn(latestOrder)) attempt += 1;
+    if (mayBegin(latestOrder)) isUntouched = false;
     // Not `push(...)`: a node can report more runs than a call can have arguments.
     for (const run of latestOrder.result?.runs ?? []) runs.push(run);
     const needsAnotherOrder =
       wasWithdrawn(latestOrder) || (hasRetryableFailure(latestOrder) && attempt < phase.tries);
-    if (!needsAnotherOrder) return { attempt, latestOrder, runs };
+    if (!needsAnotherOrder) return { attempt, latestOrder, isUntouched, runs };
     const nextKey = phaseOrderKey(target, phase, orderNumber + 1);
     const successor = target.facts.orders.get(nextKey);
     if (successor === undefined)
-      return { attempt, latestOrder, runs, next: orderAfter(latestOrder, phase, nextKey) };
+      return { attempt, latestOrder, isUntouched, runs, next: orderAfter(latestOrder, phase, nextKey) };
     latestOrder = successor;
   }
 };

@@ -125,7 +125,7 @@ export const windowClosedTooEarly = "the run's window closed before all nodes ha
 export const waitsForStepOnNode = (step: string): string => `waiting for step ${step} on this node`;
 export const waitsForStep = (step: string): string => `waiting for step ${step}`;
 export const waitsForRun = (id: string): string =>
-  `waiting for run ${id}, which is ahead with this plan on the same nodes`;
+  `waiting for run ${id}, which is ahead with this plan on the same nodes: only a run with --beside does not wait`;
 export const withAwaitedRun = (cause: string, id: string | undefined): string =>
   id === undefined ? cause : `${cause}: it was waiting for run ${id}`;
 export const stoppedForHalfWayNodes = (

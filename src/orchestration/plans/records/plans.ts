@@ -157,9 +157,10 @@ const stepResults = list(
     // The targets whose comparisons were false. A resumed run tests them again.
     recompare: optional(nameList),
     ruledOut: optional(nameList),
-    // The nodes that a loop has left half-way.
+    // The nodes that were left half-way.
     halfDone: optional(nameList),
     interrupted: optional(nameList),
+    failed: optional(nameList),
     unordered: optional(nameList),
     // The targets that failed or were skipped.
     leftOut: dictionary(object(outcomeFields)),

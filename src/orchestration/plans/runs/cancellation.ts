@@ -60,7 +60,7 @@ const beforeCancellation = (facts: OrderFacts, cancelledAtMs: number): OrderFact
     return { ...issued, kind: 'lost', mayStillRun: true, endedAtMs, result: { outcome: 'lost', runs: [] } };
   if (kind === 'withdrawn') return facts;
   return kind === 'missed'
-    ? { ...issued, kind: 'offered' }
+    ? { ...issued, kind: 'offered', isMissedLater: true }
     : { ...issued, kind: 'started', begunAtMs: orderedAtMs };
 };
 

@@ -14,12 +14,25 @@ export interface RunStart {
   readonly windowMs?: number | undefined;
   /** The public key of the client that starts the run. It is stored in the content type, because older servers would refuse a new field. */
   readonly callerKey?: string | undefined;
+  /** Set if a schedule starts the run. It is stored in the same way. */
+  readonly scheduleId?: string | undefined;
 }
 
+const contentTypeOf = ({ callerKey, scheduleId }: RunStart): string =>
+  withCallerKey(
+    scheduleId === undefined ? recordContentType : `${recordContentType}; schedule=${scheduleId}`,
+    callerKey,
+  );
+
+export const scheduleIdIn = (contentType: string): string | undefined =>
+  /; schedule=(\w+)/.exec(contentType)?.[1];
+
 /** Fails with PRECONDITION_FAILED if the run exists, so no run is started twice. Throws if the run is too large for the store. */
-export const startRunWrite = (run: PlanRun, { id, atMs, windowMs, callerKey }: RunStart): Operation =>
-  resolveTo(
+export const startRunWrite = (run: PlanRun, start: RunStart): Operation => {
+  const { id, atMs, windowMs } = start;
+  return resolveTo(
     planRunKey(run.plan.name, id),
     writePlanRun(windowMs === undefined ? run : { ...run, untilMs: atMs + windowMs }),
-    { contentType: withCallerKey(recordContentType, callerKey), preconditions: { ifAbsent: true } },
+    { contentType: contentTypeOf(start), preconditions: { ifAbsent: true } },
   );
+};

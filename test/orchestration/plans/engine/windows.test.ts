@@ -53,7 +53,7 @@ describe('a window', () => {
       cause: "the run's window closed before all nodes had started",
       isUnfinished: true,
       steps: [
-        { name: 'web', ...leftOut, done: ['web1', 'web2'], leftOut: { web3: leftOut } },
+        { name: 'web', ...leftOut, done: ['web1', 'web2'], failed: [], leftOut: { web3: leftOut } },
         {
           name: 'mon',
           outcome: 'skipped',
