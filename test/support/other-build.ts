@@ -42,6 +42,9 @@ export const lastOfSeries03 = '453efa64';
 /** The last one that stores no totals of its records' checksums. */
 export const lastWithoutTotals = '53b0a31b';
 
+/** The first one that queues whole runs. Its results say only in words which nodes are half-way. */
+export const firstWithQueue = '53b0a31b';
+
 /** The release that most sites upgrade from. Move it with each release. */
 export const previousRelease = '0e01146a';
 
