@@ -265,13 +265,21 @@ const failingCleanupLoop = (): Theme => ({
   aloneMs: 15_000,
 });
 
-/** The faults of `interruptedLoops`, while several people start one plan. */
-const secondRuns = (random: Random): Theme => ({
-  ...interruptedLoops(random),
-  workload: { atMs: startMs, steps: [{ name: 'all', command: safeCommand }] },
-  hasSchedule: false,
-  hasSecondRuns: true,
-});
+/** The faults of `interruptedLoops`, while several people and schedules start one plan. In most seeds, a node is also offline for long. */
+const secondRuns = (random: Random): Theme => {
+  const { nodeFaults = [], ...theme } = interruptedLoops(random);
+  const kind = random.pick(['cut', 'kill_relay'] as const);
+  const outage = { atMs: startMs + random.whole(0, 30_000), node: random.pick(nodes), kind, forMs: 25_000 };
+  // After an election, orders wait for their nodes to reconnect, so some of these seeds have none.
+  const others = random.chance(0.5) ? nodeFaults : nodeFaults.filter((fault) => fault.kind !== 'elect');
+  return {
+    ...theme,
+    nodeFaults: random.chance(0.7) ? [...others, outage] : nodeFaults,
+    workload: { atMs: startMs, steps: [{ name: 'all', command: safeCommand }] },
+    hasSchedule: false,
+    hasSecondRuns: true,
+  };
+};
 
 const themes = {
   'missed-turns': missedTurns,
