@@ -82,7 +82,7 @@ export const benchmarks: readonly Benchmark[] = [
   {
     name: 'plans',
     about:
-      'plans on thousands of simulated nodes, and what finished runs cost (--other-writes, --finished-runs, --runs, --for-each)',
+      'plans on thousands of simulated nodes, and what finished runs cost (--other-writes, --finished-runs, --runs, --for-each, --history)',
     run: () => import('./plans/main.ts'),
   },
   {

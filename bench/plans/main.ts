@@ -7,8 +7,11 @@
  * Last, on a new cluster, what finished runs cost: after 300, 900 and 3,000 commands. `--finished-runs` measures only that,
  * and `--runs N` replaces the 300.
  *
- * `--for-each` measures something else instead: the cost of an order in a loop over 100 nodes, and over 1,000.
+ * `--for-each` measures something else instead: the cost of an order in a loop over 100 nodes, and over 1,000. So does
+ * `--history [BUILD…]`: what a start pays to find half-way nodes, with the command of this build and of other built copies.
  */
+import { resolve } from 'node:path';
+import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';
@@ -23,8 +26,9 @@ import {
 } from '../../src/orchestration/plans/index.ts';
 import { processorSeconds } from '../machine.ts';
 import { p99Text, percentile } from '../statistics.ts';
-import { futurestore, type RunningFuturestore } from '../systems/futurestore.ts';
+import { another, type RunningFuturestore } from '../systems/futurestore.ts';
 import { FinishedRuns } from './finished-runs.ts';
+import { measureHistory, type HistoryPlan } from './history.ts';
 import { measureLoop } from './loops.ts';
 import { measureOtherWrites } from './other-writes.ts';
 import { measureOutputs } from './outputs.ts';
@@ -144,10 +148,26 @@ const printLoops = async ({ pids }: RunningFuturestore, client: Client): Promise
   );
 };
 
+const printHistory = async (
+  cluster: RunningFuturestore,
+  client: Client,
+  plan: HistoryPlan,
+  builds: readonly string[],
+): Promise<void> => {
+  const commands = builds.map((build) => resolve(build, 'dist/cli/futurestore.js'));
+  const { runs, bytes, starts } = await measureHistory(cluster, client, plan, commands);
+  print(`${plan}: ${runs} finished runs`, `${(bytes / 2 ** 20).toFixed(0)} MiB`);
+  for (const [index, { usualMs, withNewNodeMs }] of starts.entries()) {
+    print(`processor time of a start, in ${builds[index]}`, `${usualMs} ms`);
+    print('with a node that was never rolled', `${withNewNodeMs} ms`);
+  }
+};
+
 const withCluster = async (
   work: (cluster: RunningFuturestore, client: Client) => Promise<void>,
+  servers?: number,
 ): Promise<void> => {
-  const cluster = await futurestore.start();
+  const cluster = await another({ setup: { node: process.execPath, workers: 0 } }, servers);
   const client = connect(loadProfile(cluster.profile));
   try {
     await work(cluster, client);
@@ -157,11 +177,13 @@ const withCluster = async (
   }
 };
 
-const { values: flags } = parseArgs({
+const { values: flags, positionals } = parseArgs({
+  allowPositionals: true,
   options: {
     'other-writes': { type: 'boolean', default: false },
     'finished-runs': { type: 'boolean', default: false },
     'for-each': { type: 'boolean', default: false },
+    history: { type: 'boolean', default: false },
     runs: { type: 'string', default: '300' },
   },
 });
@@ -169,7 +191,10 @@ if (!/^[1-9]\d*$/.test(flags.runs))
   throw new Error(`--runs must be a positive whole number, not ${flags.runs}`);
 
 console.log(' '.repeat(60) + 'goal'.padStart(16));
-if (flags['for-each']) await withCluster(printLoops);
+if (flags.history)
+  for (const plan of ['limited', 'loop'] as const)
+    await withCluster((cluster, client) => printHistory(cluster, client, plan, ['.', ...positionals]), 1);
+else if (flags['for-each']) await withCluster(printLoops);
 else if (!flags['finished-runs'])
   await withCluster(async (cluster, client) => {
     if (!flags['other-writes']) {
@@ -179,6 +204,6 @@ else if (!flags['finished-runs'])
     }
     await printOtherWrites(client);
   });
-if (!flags['other-writes'] && !flags['for-each']) {
+if (!flags['other-writes'] && !flags['for-each'] && !flags.history) {
   await withCluster((cluster, client) => printFinishedRuns(cluster, client, Number(flags.runs)));
 }

@@ -102,8 +102,10 @@ export const futurestoreOn = (
 export const futurestore = futurestoreOn({ node: process.execPath, workers: 0 }, futurestoreName);
 
 /** Starts a second cluster, set up like the first. */
-export const another = ({ setup }: RunningFuturestore, servers?: number): Promise<RunningFuturestore> =>
-  started(setup, servers);
+export const another = (
+  { setup }: Pick<RunningFuturestore, 'setup'>,
+  servers?: number,
+): Promise<RunningFuturestore> => started(setup, servers);
 
 /** The administrator's client for one server. */
 export const clientOf = (system: RunningFuturestore, index: number): Client => {

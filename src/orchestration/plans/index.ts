@@ -64,7 +64,8 @@ export {
   placeWrite,
   readPlace,
 } from './engine/queue-place.ts';
-export { LastRuns, type LeftHalfWay } from './engine/last-runs.ts';
+export { LastRuns, recentRunCount, type LeftHalfWay } from './engine/last-runs.ts';
+export { mayInheritHalfWayNodes } from './records/rolled-nodes.ts';
 export { rolloutOfOrder, rolloutsOf } from './engine/rollouts.ts';
 export { halfWayWarnings, omittedAfterRestore, resumeWarnings } from './engine/resume-assumptions.ts';
 export { withLoopsFolded, withoutIdleIterations } from './runs/loop-view.ts';

@@ -2,7 +2,12 @@
 import { describe, expect, test } from 'vitest';
 import { resumeRun, startPlan } from '../../../src/orchestration/operations/index.ts';
 import type { RunAddress } from '../../../src/orchestration/operations/index.ts';
-import { planResultKey, planRunKey, writePlanRun } from '../../../src/orchestration/plans/index.ts';
+import {
+  planResultKey,
+  planRunKey,
+  recentRunCount,
+  writePlanRun,
+} from '../../../src/orchestration/plans/index.ts';
 import { questionKey } from '../../../src/protocol/keys/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { textOf } from './support/plan-cluster.ts';
@@ -45,6 +50,17 @@ describe('a run that has waited', () => {
     await site.finish(failed, 1, 'failed');
     const [first, second] = [await site.start({ parameters: { nodes: 'web1' } }), await site.start()];
     await site.finish(first, 2);
+    expect(await stopOf(site, second)).toBe(`${failed.run} has left web2`);
+  });
+
+  test('stops for a run that many on other nodes have followed', async () => {
+    const site = await Site.begin(planOf(limited('update')));
+    const failed = await site.start({ parameters: { nodes: 'web2' } });
+    await site.finish(failed, 1, 'failed');
+    for (let count = 0; count < recentRunCount; count += 1)
+      await site.finish(await site.start({ parameters: { nodes: 'db1' } }), 1);
+    const [first, second] = [await site.start({ parameters: { nodes: 'web1' } }), await site.start()];
+    await site.finish(first, 1);
     expect(await stopOf(site, second)).toBe(`${failed.run} has left web2`);
   });
 

@@ -12,10 +12,12 @@ import {
   boltPlanName,
   isOutcome,
   LastRuns,
+  mayInheritHalfWayNodes,
   nodeNamesText,
   nodesOfRun,
   planView,
   readRunFacts,
+  recentRunCount,
   rolloutOfOrder,
   rolloutsOf,
   wouldQueueBehind,
@@ -129,26 +131,46 @@ const readsAtOnce = 25;
 
 const endOf = ({ result }: KnownRun): number => result?.changedAtMs ?? Number.MAX_SAFE_INTEGER;
 
+/** `listed` is the run's result, if that has been read already. */
+const readIfRelevant = async (
+  context: Reader,
+  lastRuns: LastRuns,
+  known: KnownRun,
+  listed: Future | undefined,
+): Promise<RunFacts | undefined> => {
+  const get = (key: string): Promise<Future | undefined> =>
+    ifAllowed(context.client.get(key, { timeoutMs: context.timeoutMs }));
+  const result = listed?.value === undefined ? await get(planResultKey(known.plan, known.run)) : listed;
+  const relevance = lastRuns.relevanceOf(known.run, result);
+  const stored = relevance === 'none' ? undefined : await get(known.future.key);
+  if (stored?.value === undefined) return undefined;
+  if (relevance === 'if_inheriting' && !mayInheritHalfWayNodes(stored.value)) return undefined;
+  const records = result === undefined ? [stored] : [stored, result];
+  return factsWithOrders(context, known, records, (facts) => lastRuns.needsOrdersOf(facts));
+};
+
 const warnOfHalfWayNodes = async (
   context: Reader,
   run: NewRun,
   runsOfPlan: readonly KnownRun[],
 ): Promise<void> => {
+  const { client, timeoutMs } = context;
   const lastRuns = new LastRuns(run.rolledNodes, run.resumes);
-  const read = async (known: KnownRun): Promise<RunFacts | undefined> => {
-    const records = await readRecords(context, known);
-    const [stored, result] = [known.future, known.result].map((one) =>
-      records.find(({ key }) => key === one?.key),
-    );
-    if (!lastRuns.isWorthParsing(known.run, stored, result)) return undefined;
-    return factsWithOrders(context, known, records, (facts) => lastRuns.needsOrdersOf(facts));
-  };
   const unread = runsOfPlan.toSorted((one, other) => endOf(other) - endOf(one));
-  // The last run usually answers for all nodes. A node that is new to the plan needs all others, which are read many at a time.
-  for (let count = 1; unread.length > 0; count = readsAtOnce) {
-    const batch = unread.splice(0, count).filter((known) => lastRuns.dependsOn(endOf(known)));
-    for (const facts of await Promise.all(batch.map(read))) if (facts !== undefined) lastRuns.add(facts);
-  }
+  const isNeeded = (known: KnownRun | undefined): boolean =>
+    known !== undefined && lastRuns.dependsOn(endOf(known));
+  const readNext = async (count: number, results?: ReadonlyMap<string, Future>): Promise<void> => {
+    const reads = unread
+      .splice(0, count)
+      .map((known) => readIfRelevant(context, lastRuns, known, results?.get(known.result?.key ?? '')));
+    for (const facts of await Promise.all(reads)) if (facts !== undefined) lastRuns.add(facts);
+  };
+  for (let count = 0; count < recentRunCount && isNeeded(unread[0]); count += 1) await readNext(1);
+  const listed = isNeeded(unread[0])
+    ? await listAll(client, planResultKey(run.plan, '*'), { timeoutMs, values: true })
+    : [];
+  const results = new Map(listed.map((future) => [future.key, future]));
+  while (isNeeded(unread[0])) await readNext(readsAtOnce, results);
   for (const left of lastRuns.leftHalfWay) {
     const id = escapeForTerminal(left.run);
     warn(

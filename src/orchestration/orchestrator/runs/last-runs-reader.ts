@@ -1,6 +1,15 @@
 /** Reads from the store what the last runs of a plan have left on a run's nodes, since they may have ended under another leader. */
+import { noBytes } from '../../../lib/values/index.ts';
+import type { Future } from '../../../protocol/index.ts';
 import { ordersOfRunPattern, parsePlanKey, planResultKey, planRunKey } from '../../../protocol/keys/index.ts';
-import { failedResult, LastRuns, nodesOfRun, readRunFacts } from '../../plans/index.ts';
+import {
+  failedResult,
+  LastRuns,
+  mayInheritHalfWayNodes,
+  nodesOfRun,
+  readRunFacts,
+  recentRunCount,
+} from '../../plans/index.ts';
 import type { LeftHalfWay, RunFacts } from '../../plans/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { StoreClient } from '../runtime/store-client.ts';
@@ -21,11 +30,22 @@ export function* readLastRuns(
     return { id: part.run, endedAtMs: isSettled(result) ? result.changedAtMs : Number.MAX_SAFE_INTEGER };
   });
   const lastRuns = new LastRuns(nodesOfRun(run), run.resumes?.run);
-  for (const { id, endedAtMs } of runs.toSorted((one, other) => other.endedAtMs - one.endedAtMs)) {
+  let results: ReadonlyMap<string, Future> | undefined;
+  for (const [index, { id, endedAtMs }] of runs
+    .toSorted((one, other) => other.endedAtMs - one.endedAtMs)
+    .entries()) {
     if (!lastRuns.dependsOn(endedAtMs)) break;
-    const key = planRunKey(plan, id);
+    if (index === recentRunCount)
+      results = yield* store.collect([planResultKey(plan, '*')], { values: true });
+    const [key, resultKey] = [planRunKey(plan, id), planResultKey(plan, id)];
+    const relevance = lastRuns.relevanceOf(
+      id,
+      (results ?? (yield* store.collect([resultKey], { values: true }))).get(resultKey),
+    );
+    if (relevance === 'none') continue;
     const records = yield* store.collect([key, `${key}/**`], { values: true });
-    if (!lastRuns.isWorthParsing(id, records.get(key), records.get(planResultKey(plan, id)))) continue;
+    if (relevance === 'if_inheriting' && !mayInheritHalfWayNodes(records.get(key)?.value ?? noBytes))
+      continue;
     try {
       let facts = readRunFacts(records);
       if (facts !== undefined && lastRuns.needsOrdersOf(facts)) {

@@ -4,12 +4,12 @@
  *
  * A start warns of such nodes, and a run that has waited stops for them. Both read the plan's runs from the store, the unfinished ones
  * first and then the last to end, for as long as `dependsOn` says so. A node that was never rolled keeps that true to the end,
- * so they parse only the runs that `isWorthParsing` selects.
+ * so they list the older results all at once, and parse only the runs that `relevanceOf` selects.
  */
 import type { Future } from '../../../protocol/index.ts';
 import { parseOrderKey } from '../../../protocol/keys/index.ts';
 import type { PlanResult } from '../plan.ts';
-import { nodesPerhapsRolled } from '../records/rolled-nodes.ts';
+import { quickLookAt } from '../records/rolled-nodes.ts';
 import { cancellationRecord } from '../runs/cancellation.ts';
 import type { RunFacts } from './facts.ts';
 import { rolledNodes } from './half-way.ts';
@@ -47,6 +47,9 @@ const lastOrderTimes = ({ run, orders }: RunFacts): ReadonlyMap<string, number> 
   return times;
 };
 
+/** So many of the latest results are read one by one, since they usually answer for all nodes. */
+export const recentRunCount = 10;
+
 export class LastRuns {
   readonly #nodes: ReadonlySet<string> | undefined;
   /** The runs that the asking run resumes. It continues with their nodes itself. */
@@ -64,11 +67,13 @@ export class LastRuns {
     return this.#nodes === undefined || [...this.#nodes].some((node) => this.#isOpen(node, endedAtMs));
   }
 
-  /** False if the run with these futures certainly cannot change the answer. */
-  isWorthParsing(id: string, run: Future | undefined, result: Future | undefined): boolean {
-    if (run?.value === undefined || result?.value === undefined || this.#resumed.has(id)) return true;
-    const nodes = nodesPerhapsRolled(run.value, result.value);
-    return nodes === undefined || nodes.some((node) => this.#isOpen(node, result.changedAtMs));
+  /** Whether the run with this result can change the answer. `if_inheriting`: only if `mayInheritHalfWayNodes` holds for it. */
+  relevanceOf(id: string, result: Future | undefined): 'none' | 'if_inheriting' | 'possible' {
+    if (result?.value === undefined || this.#resumed.has(id)) return 'possible';
+    const look = quickLookAt(result.value);
+    if (look === undefined || look.nodes.some((node) => this.#isOpen(node, result.changedAtMs)))
+      return 'possible';
+    return look.isComplete ? 'none' : 'if_inheriting';
   }
 
   /** Whether to read the run's orders before `add`. Those of a run that succeeded in one go add nothing. */

@@ -3,13 +3,12 @@ import { describe, expect, test } from 'vitest';
 import { halfWayAfter, loopEnds } from '../../../../src/orchestration/plans/engine/half-way.ts';
 import {
   writePlanResult,
-  writePlanRun,
   type PlanResult,
   type StepResult,
 } from '../../../../src/orchestration/plans/index.ts';
-import { nodesPerhapsRolled } from '../../../../src/orchestration/plans/records/rolled-nodes.ts';
+import { quickLookAt } from '../../../../src/orchestration/plans/records/rolled-nodes.ts';
 import { unclaimedOrder } from '../../../support/order-facts.ts';
-import { loop, planText, runOf, started, step, subPlan, type Rollout } from './support.ts';
+import { loop, planText, started, step, subPlan, type Rollout } from './support.ts';
 
 const withSteps = (result: PlanResult, change: (step: StepResult) => StepResult): PlanResult => ({
   ...result,
@@ -76,11 +75,10 @@ test('a node is half-way if its order was open at the end, because it may still 
 });
 
 describe('a quick look at a stored run', () => {
-  const run = writePlanRun(runOf(planText('', step('web', 'a, b', 'concurrency: 1'))));
   const look = (
     outcome: PlanResult['outcome'],
     ...steps: readonly StepResult[]
-  ): readonly string[] | undefined => nodesPerhapsRolled(run, writePlanResult({ outcome, steps }));
+  ): readonly string[] | undefined => quickLookAt(writePlanResult({ outcome, steps }))?.nodes;
   const web = {
     name: 'web',
     outcome: 'failed',
@@ -99,6 +97,6 @@ describe('a quick look at a stored run', () => {
   test('cannot tell for a result that is provisional, shortened or damaged', () => {
     expect(look('cancelled', { ...web, failed: [] })).toBeUndefined();
     expect(look('failed', { ...web, leftOut: {} })).toBeUndefined();
-    expect(nodesPerhapsRolled(run, Buffer.from('{"steps":1}'))).toBeUndefined();
+    expect(quickLookAt(Buffer.from('{"steps":1}'))).toBeUndefined();
   });
 });
