@@ -181,7 +181,12 @@ const shrinkToFit = (result: PlanResult): PlanResult => {
   const steps = result.steps.map(withoutFailedTargets);
   if (!isTooLong({ ...result, steps })) return { ...result, steps };
   // Keep only what a resumed run needs. That is never larger than the plan, so it fits. All unfinished targets then count as half-way.
-  return { ...result, steps: steps.map(({ failed: _, ...step }) => step) };
+  return { ...result, steps: steps.map(withoutFailedList) };
+};
+
+const withoutFailedList = (step: StepResult): StepResult => {
+  const { failed: _, ...rest } = step;
+  return rest;
 };
 
 const withShortCauses = (step: StepResult, length: number): StepResult => ({
