@@ -20,6 +20,8 @@ const joined = (lists: readonly (readonly string[])[]): readonly string[] =>
 const nodesIn = ({ outcome, cancelledAtMs, steps }: PlanResult): readonly string[] | undefined => {
   // Until the leader has recorded a cancellation, only the orders are up to date.
   if (outcome === 'cancelled' && cancelledAtMs === undefined) return undefined;
+  // A restored run's steps are stored elsewhere in the result.
+  if (steps.length === 0) return undefined;
   const limited = steps.filter(({ failed }) => failed !== undefined);
   if (limited.length > 0)
     return joined(limited.flatMap(({ done, interrupted = [], failed = [] }) => [done, interrupted, failed]));

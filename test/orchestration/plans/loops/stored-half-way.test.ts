@@ -94,7 +94,9 @@ describe('a quick look at a stored run', () => {
     expect(look('failed', fetch, web)).toEqual(['lb', 'a', 'b']);
   });
 
-  test('cannot tell for a result that is provisional, shortened or damaged', () => {
+  test('cannot tell for a result that is provisional, restored, shortened or damaged', () => {
+    const restored = { outcome: 'cancelled', cancelledAtMs: 1, isRestored: true, steps: [web] } as const;
+    expect(quickLookAt(writePlanResult(restored))).toBeUndefined();
     expect(look('cancelled', { ...web, failed: [] })).toBeUndefined();
     expect(look('failed', { ...web, leftOut: {} })).toBeUndefined();
     expect(quickLookAt(Buffer.from('{"steps":1}'))).toBeUndefined();
