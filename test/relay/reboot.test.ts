@@ -1,8 +1,9 @@
 /** Orders to restart the machine. A script stands in for `systemctl`, so that no machine restarts. */
 import { spawn, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import fs, { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { orderResultKey } from '../../src/orchestration/plans/index.ts';
 import type { RebootWork } from '../../src/orchestration/plans/index.ts';
 import type { RelayOptions } from '../../src/relay/index.ts';
@@ -186,6 +187,52 @@ describe('a node that is to restart', () => {
     expect(await node.result(await node.give(reboot, { noop: true }))).toMatchObject({
       outcome: 'changed',
       cause: 'would reboot the machine',
+    });
+    expect(asked()).toBe('');
+  });
+});
+
+describe("where Puppet's lock cannot be written, as in the sandbox", () => {
+  const execute = async (lock: string, reboots: boolean, stop = new AbortController().signal) => {
+    const directory = mkdtempSync(join(site.directory, 'order-'));
+    const command = { title: 'it', program: '/bin/sh', environment: {}, ...(reboots && { reboots }) };
+    // The exit code by which a reboot ends without a shutdown.
+    const commands = [{ ...command, arguments: ['-c', `echo ran >> ${site.directory}/asked; exit 99`] }];
+    writeFileSync(join(directory, 'task.json'), JSON.stringify({ commands, lock, timeoutMs: 60_000 }));
+    await executeOrder(directory, stop);
+    return JSON.parse(readFileSync(join(directory, 'ended'), 'utf8')) as unknown;
+  };
+  /** Makes the file system refuse to change the lock, which permissions would not do for root. */
+  const readOnlyLock = (): string => {
+    const lock = join(site.directory, 'agent.lock');
+    const { writeFileSync: write } = fs;
+    vi.spyOn(fs, 'writeFileSync').mockImplementation((file, ...rest) => {
+      if (file === lock) throw Object.assign(new Error('EROFS: read-only file system'), { code: 'EROFS' });
+      write(file, ...rest);
+    });
+    syncBuiltinESMExports();
+    onTestFinished(() => {
+      vi.restoreAllMocks();
+      syncBuiltinESMExports();
+    });
+    return lock;
+  };
+
+  test('a reboot waits for the Puppet run that holds it, and then happens', async () => {
+    const end = puppetRun();
+    const lock = readOnlyLock();
+    expect(await execute(lock, true, AbortSignal.timeout(500))).toMatchObject({ outcome: 'cancelled' });
+    const result = execute(lock, true);
+    expect(asked()).toBe('');
+    end();
+    expect(await result).toMatchObject({ outcome: 'unchanged' });
+    expect(asked()).toBe('ran\n');
+  });
+
+  test('a class is not applied, and the cause has the remedy', async () => {
+    expect(await execute(readOnlyLock(), false)).toMatchObject({
+      outcome: 'failed',
+      cause: expect.stringMatching(/agent's lock .*EROFS.*without its sandbox/) as string,
     });
     expect(asked()).toBe('');
   });

@@ -15,6 +15,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
+import { errorMessage } from '../../lib/values/index.ts';
 import { jsonText, readCatalog, withdrawnResult } from '../../orchestration/plans/index.ts';
 import type { CatalogValues, OrderResult } from '../../orchestration/plans/index.ts';
 import { processId } from '../../orchestration/processes/index.ts';
@@ -105,17 +106,35 @@ type StartDecision =
   | { readonly kind: 'start'; readonly releaseLock: () => void }
   | { readonly kind: 'give_up'; readonly result: OrderResult };
 
+/** Takes Puppet's lock if the order needs it, and returns the function that releases it. Undefined if the signal is aborted first. */
+const excludePuppet = async (
+  { lock, commands }: RunnerInput,
+  signal: AbortSignal,
+): Promise<(() => void) | undefined> => {
+  if (lock === undefined) return () => undefined;
+  try {
+    return await takeLock(lock, signal);
+  } catch (error) {
+    // A reboot also works where the lock cannot be written, as in the relay's sandbox or on a full disk.
+    if (commands.some(({ reboots }) => reboots))
+      return (await becomesFree(lock, signal)) ? () => undefined : undefined;
+    throw new Error(
+      `cannot take the Puppet agent's lock ${lock} (${errorMessage(error)}): run the relay as root and without its sandbox, and check that disk`,
+      { cause: error },
+    );
+  }
+};
+
 /** Waits until no other Puppet run is in the way. Gives up if the order is stopped, or if its maintenance window closes. */
-const waitToStart = async ({ lock, window }: RunnerInput, stop: AbortSignal): Promise<StartDecision> => {
+const waitToStart = async (input: RunnerInput, stop: AbortSignal): Promise<StartDecision> => {
+  const { window } = input;
   const { endMs = Infinity, agentLock } = window ?? {};
   const windowClosed = new AbortController();
   const cancelTimer = window && after(Math.max(0, endMs - Date.now()), () => windowClosed.abort());
   const signal = AbortSignal.any([stop, windowClosed.signal]);
   // `puppet agent` takes its lock itself, so the runner only waits for that. For other commands, the runner holds Puppet's lock.
   const isAgentIdle = agentLock === undefined || (await becomesFree(agentLock, signal));
-  // `takeLock` returns undefined if the signal is aborted first.
-  const releaseLock = lock === undefined ? () => undefined : await takeLock(lock, signal);
-  cancelTimer?.();
+  const releaseLock = await excludePuppet(input, signal).finally(cancelTimer);
   if (windowClosed.signal.aborted || Date.now() >= endMs) {
     releaseLock?.();
     // The node gets another order later.
