@@ -5,10 +5,26 @@ groups:
       - alert: FuturestoreServerDown
         expr: up{job="futurestore"} == 0
         for: 1m
-        labels: { severity: critical }
+        labels: { severity: warning }
         annotations:
           summary: The Futurestore server {{ $labels.instance }} is down
+          description: Unless it is rebooting, run systemctl status futurestore-server there.
+      - alert: FuturestoreServerStaysDown
+        expr: up{job="futurestore"} == 0
+        # Longer than the ten minutes that futurestore reboot gives a machine to come back.
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: The Futurestore server {{ $labels.instance }} has been down for 15 minutes
           description: Run systemctl status futurestore-server there. The cluster works only while a majority of its servers is up.
+      - alert: FuturestoreMajorityDown
+        # FuturestoreWithoutLeader needs a server that still reports.
+        expr: avg by (job) (up{job="futurestore"}) <= 0.5
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No majority of the servers of {{ $labels.job }} is up
+          description: The cluster has no leader, and accepts no writes. Run systemctl status futurestore-server on the servers that are down.
       - alert: FuturestoreNotScraped
         expr: absent(up{job="futurestore"})
         for: 5m
@@ -40,6 +56,14 @@ groups:
         annotations:
           summary: The certificate {{ $labels.subject }} on {{ $labels.instance }} expires within 21 days
           description: Renew it. futurestore status shows how.
+      - alert: FuturestoreAgentCertificatesExpire
+        # Summed, so that an agent that moves to another server does not end the alert.
+        expr: sum by (job) (futurestore_agent_certificates_expiring) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} agents are connected with a certificate that expires soon'
+          description: futurestore status names them. Renew their certificates, or they will be disconnected.
       - alert: FuturestoreRevocationListExpires
         # A short-lived one is renewed late, so it must also be in the last fifth of its life.
         expr: >-

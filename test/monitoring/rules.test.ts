@@ -13,6 +13,8 @@ const hour = 3600;
 const day = 24 * hour;
 const healthy: Series = {
   up: 1,
+  'up instance="fs2"': 1,
+  'up instance="fs3"': 1,
   build_info: 1,
   ready: 1,
   draining: 0,
@@ -20,6 +22,7 @@ const healthy: Series = {
   is_leader: 1,
   certificate_expiration_timestamp_seconds: 22 * day,
   revocation_list_expiration_timestamp_seconds: 2 * day,
+  agent_certificates_expiring: 0,
   clock_ahead_seconds: -59,
   cluster_time_ahead_seconds: 59,
   disk_available_bytes: 5e9,
@@ -48,17 +51,30 @@ const absent = '_';
 const lately = (minutes: number, before: number | string, after: number | string): string =>
   [...Array<unknown>(121 - minutes).fill(before), ...Array<unknown>(minutes).fill(after)].join(' ');
 
-/** Each differs from `healthy`, and is followed by the only alert that fires after two hours. */
-const cases: readonly (readonly [what: string, series: Series, alert?: string])[] = [
+/** Each differs from `healthy`, and is followed by the only alerts that fire after two hours. */
+const cases: readonly (readonly [what: string, series: Series, ...alerts: string[]])[] = [
   ['all is well', {}],
   ['a server restarts', { up: lately(1, 1, 0), has_leader: lately(1, 1, 0) }],
   ['a server is down', { up: lately(2, 1, 0) }, 'ServerDown'],
-  ['the job has another name', { up: absent }, 'NotScraped'],
+  ['a slow host reboots', { up: lately(15, 1, 0) }, 'ServerDown'],
+  ['a server stays down', { up: lately(16, 1, 0) }, 'ServerDown', 'ServerStaysDown'],
+  [
+    'most servers are down',
+    { up: lately(2, 1, 0), 'up instance="fs2"': lately(2, 1, 0) },
+    'ServerDown',
+    'MajorityDown',
+  ],
+  [
+    'the job has another name',
+    { up: absent, 'up instance="fs2"': absent, 'up instance="fs3"': absent },
+    'NotScraped',
+  ],
   ['there is no leader', { has_leader: lately(2, 1, 0), ready: lately(2, 1, 0) }, 'WithoutLeader'],
   ['a disk hangs', { ready: lately(2, 1, 0) }, 'ServerStalled'],
   ['a server has found damage', { data_damaged: lately(1, 0, 1) }, 'DataDamaged'],
   ['a server is drained', { ready: 0, draining: 1 }],
   ['a certificate expires', { certificate_expiration_timestamp_seconds: 20 * day }, 'CertificateExpires'],
+  ["an agent's certificate expires", { agent_certificates_expiring: 1 }, 'AgentCertificatesExpire'],
   ['a list expires', { revocation_list_expiration_timestamp_seconds: day }, 'RevocationListExpires'],
   ...(
     [
@@ -115,20 +131,32 @@ const cases: readonly (readonly [what: string, series: Series, alert?: string])[
 const inputOf = (series: Series) =>
   Object.entries({ ...healthy, ...series }).map(([metric, values]) => {
     const [name, label = ''] = metric.split(' ');
+    const labels = label.startsWith('instance=') ? label : `instance="fs1", ${label}`;
     return {
-      series: `${name === 'up' ? name : `futurestore_${name}`}{job="futurestore", instance="fs1", ${label}}`,
+      series: `${name === 'up' ? name : `futurestore_${name}`}{job="futurestore", ${labels}}`,
       values: typeof values === 'number' ? `${values}+0x120` : values,
     };
   });
 
 test('every rule has a case in which it fires, and says what to do', () => {
   const names = alertRules.map(({ alert }) => alert).sort();
-  const tested = new Set(cases.flatMap(([, , alert]) => (alert === undefined ? [] : `Futurestore${alert}`)));
+  const tested = new Set(cases.flatMap(([, , ...alerts]) => alerts.map((alert) => `Futurestore${alert}`)));
   expect([...tested].sort()).toEqual(names);
   for (const rule of alertRules)
     expect(rule).toMatchObject({
       annotations: { summary: expect.any(String), description: expect.any(String) },
     });
+});
+
+test.each([
+  ['ServerDown', 'warning'],
+  ['ServerStaysDown', 'critical'],
+  ['MajorityDown', 'critical'],
+  ['WithoutLeader', 'critical'],
+])('a planned reboot pages nobody, and an outage does: %s is %s', (name, severity) => {
+  expect(alertRules.find(({ alert }) => alert === `Futurestore${name}`)).toMatchObject({
+    labels: { severity },
+  });
 });
 
 describe.skipIf(!hasPrometheus)('promtool', () => {
@@ -141,7 +169,7 @@ describe.skipIf(!hasPrometheus)('promtool', () => {
     expect(status, stdout + stderr).toBe(0);
   };
 
-  test.for(cases)('fires the right alert, or none, if %s', ([name, series, alert]) => {
+  test.for(cases)('fires the right alert, or none, if %s', ([name, series, ...alerts]) => {
     const tests = [
       {
         name,
@@ -149,10 +177,9 @@ describe.skipIf(!hasPrometheus)('promtool', () => {
         input_series: inputOf(series),
         promql_expr_test: [
           {
-            expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+            expr: 'group by (alertname) (ALERTS{alertstate="firing"})',
             eval_time: '2h',
-            exp_samples:
-              alert === undefined ? [] : [{ labels: `{alertname="Futurestore${alert}"}`, value: 1 }],
+            exp_samples: alerts.map((alert) => ({ labels: `{alertname="Futurestore${alert}"}`, value: 1 })),
           },
         ],
       },
