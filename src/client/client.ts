@@ -440,6 +440,14 @@ export class Client extends AdminClient {
     return restoreFloorOf(this.state, (convert) => this.#sender.request({ kind: 'clock' }, convert, options));
   }
 
+  /**
+   * Replaces the connection, so that a renewed certificate is presented. The session and all requests continue.
+   * @internal
+   */
+  reconnect(): void {
+    this.#engine.reconnect();
+  }
+
   // ---- closing ----
 
   /**

@@ -181,6 +181,12 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#connection.limitPatience(limitMs, until);
   }
 
+  reconnect(): void {
+    this.#connection.reconnect(
+      new FuturestoreError('UNAVAILABLE', 'connecting again with the renewed certificate'),
+    );
+  }
+
   /** Until the result is called, paces the writes so that an urgent one waits for about `delayMs` at most. */
   limitWriteDelay(delayMs: number): () => void {
     const lift = this.#outbox.window.limit(delayMs);

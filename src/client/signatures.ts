@@ -216,6 +216,7 @@ export const clientSignatures = {
 
   clock: { options },
   restoreFloor: { options },
+  reconnect: {},
   status: { options },
   members: { options },
   addMember: {

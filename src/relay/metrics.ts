@@ -111,7 +111,7 @@ const registryOf = async (
   }).set({ version }, 1);
   const expiries = new Gauge({
     name: 'futurestore_relay_certificate_expiration_timestamp_seconds',
-    help: "Expiry of each certificate in the relay's profile, as Unix time",
+    help: 'Expiry of each certificate that the relay uses, as Unix time',
     labelNames: ['use', 'subject'],
     registers,
     collect: (): void => {

@@ -20,7 +20,7 @@ export {
   filePollMs,
   parsePolicyFile,
 } from './gateway/index.ts';
-export type { FileReader, GatewayThreadData } from './gateway/index.ts';
+export type { FileReader, GatewayCredentials, GatewayThreadData } from './gateway/index.ts';
 export { startMember } from './running-member.ts';
 export type { RunningMember, StartMemberOptions, MemberSettings } from './running-member.ts';
 export { nodeEnvironment, restoreSnapshotFile, sizeOfFuture, snapshotFutures } from './server/index.ts';

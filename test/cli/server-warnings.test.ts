@@ -8,8 +8,10 @@ import {
   readServerFiles,
 } from '../../src/cli/daemons/server-files.ts';
 import { credentialsIn } from '../../src/lib/certificates/index.ts';
+import { CertificateReload } from '../../src/cli/daemons/certificate-reload.ts';
 import { ServerWarnings } from '../../src/cli/daemons/server-warnings.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
+import { fileReader } from '../../src/store/index.ts';
 import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 
@@ -18,6 +20,7 @@ const dayMs = 24 * 3600 * 1000;
 let directory: ReturnType<typeof temporaryDirectory>;
 let atMs: number;
 let logged: { readonly fields: Readonly<Record<string, unknown>>; readonly message: string }[];
+let reload: CertificateReload;
 const opened: ServerWarnings[] = [];
 const at = (...path: string[]): string => join(directory.path, ...path);
 const configuration = () => readServerConfiguration(at('server-1', 'server.yaml'));
@@ -37,7 +40,23 @@ const open = (): ServerWarnings => {
   const logger = {
     warn: (fields: object, message: string) => void logged.push({ fields: { ...fields }, message }),
   };
-  const warnings = new ServerWarnings(configuration(), logger, () => atMs);
+  const accept = (): Promise<void> => Promise.resolve();
+  reload = new CertificateReload({
+    configuration: configuration(),
+    inUse: readServerFiles(configuration(), atMs),
+    member: { replaceFileRealms: accept },
+    gateway: { replaceCertificate: accept, lookForLists: accept },
+    transport: { replaceCertificates() {} },
+    files: fileReader,
+    logger: { info() {}, error() {} },
+    now: () => atMs,
+  });
+  const warnings = new ServerWarnings(
+    configuration(),
+    () => reload.inUse,
+    logger,
+    () => atMs,
+  );
   opened.push(warnings);
   return warnings;
 };
@@ -47,6 +66,33 @@ const lookAfter = (warnings: ServerWarnings, days: number): readonly string[] =>
   warnings.check();
   return warnings.texts;
 };
+
+/** Has the server reload its files afterwards. */
+const renewOnDay801 = async (
+  options: readonly string[] = [],
+  beforeReload = (): void => undefined,
+): Promise<void> => {
+  atMs = nowMs + 801 * dayMs;
+  await runCommand(['cert', 'renew', 'server-1', ...options, '--dir', directory.path], { now: () => atMs });
+  beforeReload();
+  await reload.reloadAll();
+};
+
+test('the status names the agents whose certificates expire, as far as a warning has room', () => {
+  const warnings = open();
+  const textsFor = (...principals: string[]): readonly string[] => {
+    const expiringAgents = principals.map((principal) => ({ principal, untilMs: Date.UTC(2031, 0, 2) }));
+    warnings.gatewayReported({ expiringAgents, revocationLists: [] });
+    return warnings.texts;
+  };
+  expect(textsFor('agents:web1', 'puppet:db1').join()).toMatch(
+    /expire soon: agents:web1 \(2031-01-02\), puppet:db1 \(2031-01-02\): renew/,
+  );
+  const [many = ''] = textsFor(...Array.from({ length: 5000 }, (_, index) => `agents:web${index}`));
+  expect(many).toMatch(/web0 .* and 49\d\d more: renew/);
+  expect(many.length).toBeLessThanOrEqual(1000);
+  expect(textsFor()).toEqual([]);
+});
 
 describe('the certificates of a server', () => {
   test('are warned of 30 days before they end, with the command that renews them', () => {
@@ -69,8 +115,44 @@ describe('the certificates of a server', () => {
     const warnings = open();
     for (const days of [800, 800.1, 800.9, 801]) lookAfter(warnings, days);
     expect(logged).toHaveLength(4);
-    await runCommand(['cert', 'renew', 'server-1', '--dir', directory.path]);
-    expect(lookAfter(warnings, 700)).toEqual([]);
+    await renewOnDay801();
+    expect(lookAfter(warnings, 802)).toEqual([]);
+  });
+
+  test.each([
+    ['agents', 'server'],
+    ['peers', 'peer'],
+  ])('are those in use while the renewed one for %s lacks its key', async (use, file) => {
+    const warnings = open();
+    const untilMs = () => warnings.credentials.find(({ labels }) => labels.use === use)?.untilMs;
+    const before = untilMs();
+    const key = at('server-1', `${file}.key`);
+    const oldKey = readFileSync(key);
+    let newKey = oldKey;
+    await renewOnDay801(['--new-key'], () => {
+      newKey = readFileSync(key);
+      writeFileSync(key, oldKey);
+    });
+    expect(lookAfter(warnings, 802)).toEqual([expect.stringContaining(`${file}.pem) expires at`)]);
+    expect(untilMs()).toBe(before);
+    writeFileSync(key, newKey);
+    await reload.reloadAll();
+    expect(lookAfter(warnings, 802)).toEqual([]);
+    expect(untilMs()).toBeGreaterThan(nowMs + 1400 * dayMs);
+  });
+
+  test('include the revocation list that is enforced, whatever its file has', async () => {
+    const outside = await makeAuthority('CN=Corporate CA');
+    writeFileSync(at('ca', 'corporate.pem'), outside.pem);
+    writeFileSync(at('ca', 'corporate.crl'), await makeRevocationList(outside, { from: 5, until: 900 }));
+    const realm = 'corporate: { tls: { issuer: ca/corporate.pem, identity: cn, crl: ca/corporate.crl } }';
+    writeFileSync(at('policy.yaml'), `realms: { ${realm} }\npolicies: {}\nbindings: []\n`);
+    const warnings = open();
+    const validity = { fromMs: nowMs - 9 * dayMs, untilMs: nowMs + dayMs };
+    const revocationLists = [{ realm: 'corporate', name: 'Corporate CA', ...validity }];
+    warnings.gatewayReported({ expiringAgents: [], revocationLists });
+    expect(lookAfter(warnings, 0).join()).toMatch(/corporate\.crl\) expires at/);
+    expect(warnings.credentials.filter(({ kind }) => kind === 'revocation_list')).toMatchObject([validity]);
   });
 
   test("are told apart: the realms' authorities and revocation lists end, too", async () => {

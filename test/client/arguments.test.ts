@@ -116,6 +116,7 @@ const calls = {
     callerKey: [[]],
     clock: [[request]],
     restoreFloor: [[request]],
+    reconnect: [[]],
     status: [[request]],
     members: [[request]],
     addMember: [[{ name: 's', peersAddress: 's:1', agentsUrl: 'wss://s:2', replaces: 1 }, request]],

@@ -15,10 +15,22 @@ interface ReloadLogger {
   error(fields: object, message: string): void;
 }
 
+/** What the server has loaded last. */
+export interface LoadedCertificates extends Pick<ServerFiles, 'agents' | 'peers'> {
+  /** Those of the policy file. */
+  readonly realms: ServerFiles['policies']['document']['realms'];
+}
+
+export const certificatesOf = ({ agents, peers, policies }: ServerFiles): LoadedCertificates => ({
+  agents,
+  peers,
+  realms: policies.document.realms,
+});
+
 export interface CertificateReloadDependencies {
   readonly configuration: ServerConfiguration;
   /** What the server has started with. */
-  readonly inUse: Pick<ServerFiles, 'agents' | 'peers' | 'policies'>;
+  readonly inUse: ServerFiles;
   readonly gateway: Pick<RunningMember['gateway'], 'replaceCertificate' | 'lookForLists'>;
   readonly member: Pick<RunningMember, 'replaceFileRealms'>;
   readonly transport: Pick<RunningMember['transport'], 'replaceCertificates'>;
@@ -53,6 +65,7 @@ const refuseNewFlaws = (flaws: readonly CertificateFlaw[], inUse: readonly Certi
 export class CertificateReload {
   readonly #dependencies: CertificateReloadDependencies;
   readonly #groups: readonly FileGroup[];
+  #inUse: LoadedCertificates;
 
   /** Assumes that the current files are already loaded. */
   constructor(dependencies: CertificateReloadDependencies) {
@@ -63,36 +76,40 @@ export class CertificateReload {
       const version = this.#versionOf(paths);
       return { what, paths, load, loadedVersion: version, polledVersion: version };
     };
-    const inUse = { ...dependencies.inUse };
-    let { realms } = inUse.policies.document;
+    this.#inUse = certificatesOf(dependencies.inUse);
     this.#groups = [
       group('agents', [agents.cert, agents.key], async () => {
         const nowMs = now();
         const files = readAgentsFiles(configuration, nowMs);
-        const authorities = authoritiesOf({ peers: inUse.peers, policies: { document: { realms } } });
+        const inUse = this.#inUse;
+        const authorities = authoritiesOf({ peers: inUse.peers, policies: { document: inUse } });
         refuseNewFlaws(
           agentsFlaws(configuration, files, nowMs, authorities),
           agentsFlaws(configuration, inUse.agents, nowMs, authorities),
         );
         await gateway.replaceCertificate(files);
-        inUse.agents = files;
+        this.#inUse = { ...this.#inUse, agents: files };
       }),
       group('peers', [peers.ca, peers.cert, peers.key], () => {
         const nowMs = now();
         const files = readPeersFiles(configuration, nowMs);
         refuseNewFlaws(
           peersFlaws(configuration, files, nowMs),
-          peersFlaws(configuration, inUse.peers, nowMs),
+          peersFlaws(configuration, this.#inUse.peers, nowMs),
         );
         transport.replaceCertificates(files);
-        inUse.peers = files;
+        this.#inUse = { ...this.#inUse, peers: files };
       }),
       group('realms', realmFiles(configuration), async () => {
         const changed = readPolicyDocument(policyFile).realms;
         await member.replaceFileRealms(changed);
-        realms = changed;
+        this.#inUse = { ...this.#inUse, realms: changed };
       }),
     ];
+  }
+
+  get inUse(): LoadedCertificates {
+    return this.#inUse;
   }
 
   /** For the server's status: the old certificates will expire, and a restart would read the new ones. */

@@ -8,7 +8,7 @@ import { validityProblem } from '../access/certificate-advice.ts';
 import type { CredentialFacts } from '../../lib/certificates/index.ts';
 import { staleListProblem } from './stale-lists.ts';
 
-/** Where certificates or lists are: in a file, or as text in a policy document. */
+/** Certificates or lists that are in use. They are described by the first of `facts`, `text` and `file`, because a file may have changed. */
 export interface CredentialSource {
   /** Its purpose, used as a metric label. */
   readonly use: string;
@@ -17,6 +17,7 @@ export interface CredentialSource {
   readonly realm?: string;
   readonly file?: string;
   readonly text?: string;
+  readonly facts?: readonly CredentialFacts[];
 }
 
 export interface CredentialInUse {
@@ -45,7 +46,7 @@ interface CertificateWatchDependencies {
 
 export const certificateWatchMs = 60_000;
 
-const cacheKeyOf = ({ file, text = '' }: CredentialSource): string => file ?? text;
+const cacheKeyOf = ({ file = '', text }: CredentialSource): string => text ?? file;
 
 const problemOf = ({ source, facts }: CredentialInUse, nowMs: number): string | undefined => {
   const problem = validityProblem(facts, nowMs);
@@ -112,9 +113,13 @@ export class CertificateWatch {
     const inUse: CredentialInUse[] = [];
     const cache = new Map<string, CachedSource>();
     for (const source of this.#sources()) {
-      const parsed = this.#readSource(source);
-      cache.set(cacheKeyOf(source), parsed);
-      for (const facts of parsed.facts) inUse.push({ source, facts });
+      let all = source.facts;
+      if (all === undefined) {
+        const parsed = this.#readSource(source);
+        cache.set(cacheKeyOf(source), parsed);
+        all = parsed.facts;
+      }
+      for (const facts of all) inUse.push({ source, facts });
     }
     this.#inUse = inUse;
     this.#cache = cache;
@@ -130,15 +135,14 @@ export class CertificateWatch {
   }
 
   #readSource(source: CredentialSource): CachedSource {
-    const { file, text = '' } = source;
+    const { file = '', text } = source;
     const { files, factsIn } = this.#dependencies;
     // Inline text is its own cache key, so it needs no version.
-    const version = file === undefined ? '' : (files?.version(file) ?? 'none');
+    const version = text === undefined ? (files?.version(file) ?? 'none') : '';
     const cached = this.#cache.get(cacheKeyOf(source));
     if (cached?.version === version) return cached;
     try {
-      const content = file === undefined ? text : files?.read(file);
-      return { version, facts: factsIn(content ?? '') };
+      return { version, facts: factsIn(text ?? files?.read(file) ?? '') };
     } catch {
       // The code that loads the file reports that it is missing or damaged.
       return { version, facts: [] };

@@ -2,9 +2,8 @@
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import process from 'node:process';
-import type { Logger } from 'pino';
 import { whenAborted } from '../../lib/waiting/index.ts';
-import { connectWithProfile, loadProfile } from '../../client/index.ts';
+import { connectWithProfile, type Client } from '../../client/index.ts';
 import { isPuppetInstalled } from '../../orchestration/work/index.ts';
 import {
   isInSandbox,
@@ -15,8 +14,7 @@ import {
   readOrderSettings,
   startRelay,
 } from '../../relay/index.ts';
-import { certificateBlocks, certificateFacts, clientPemProblem } from '../../lib/certificates/index.ts';
-import { CertificateWatch, certificateWatchMs } from './certificate-watch.ts';
+import { certificateWatchMs } from './certificate-watch.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { openStandardOutput } from './log-output.ts';
 import { clientLogger, createLogger } from './logger.ts';
@@ -24,6 +22,7 @@ import type { LogOptions } from './logger.ts';
 import { futureAsJson } from '../command/output.ts';
 import { unsafeDirectoryProblem } from './own-directory.ts';
 import { packageVersion } from '../package-version.ts';
+import { relayCertificateWatch } from './relay-certificates.ts';
 import { versionsOf } from './relay-update/versions.ts';
 import { notifySystemd } from './systemd-notify.ts';
 import { startWatchdog } from './systemd-watchdog.ts';
@@ -41,34 +40,6 @@ export interface ServeRelayOptions {
   readonly watchdogUsec: string | undefined;
 }
 
-const watchCertificates = (profile: string, logger: Logger): CertificateWatch => {
-  let checkedCert: string | undefined;
-  const watch = new CertificateWatch({
-    sources: () => {
-      // `hasToken` keeps the loader from requiring a certificate.
-      const { cert, ca } = loadProfile(profile, /* hasToken */ true);
-      // Otherwise an unusable renewal would only show at the next connection, perhaps months later.
-      const problem = cert === undefined || cert === checkedCert ? undefined : clientPemProblem(cert);
-      checkedCert = cert;
-      if (problem !== undefined)
-        logger.error(
-          { profile, problem: `cert ${problem}` },
-          "the servers would refuse the profile's certificate",
-        );
-      return [
-        ...(cert === undefined ? [] : [{ use: 'client', title: "this relay's certificate", text: cert }]),
-        { use: 'servers_ca', title: "the servers' CA", text: ca },
-      ];
-    },
-    factsIn: (text) => certificateBlocks(text).map(certificateFacts),
-    logger,
-    now: () => Date.now(),
-  });
-  watch.check();
-  setInterval(() => watch.check(), certificateWatchMs).unref();
-  return watch;
-};
-
 /** Rejects if the relay cannot start. A fatal error later ends the process with code 1. */
 export const serveRelay = async (options: ServeRelayOptions, interruption: AbortSignal): Promise<void> => {
   const logOutput = openStandardOutput();
@@ -84,7 +55,15 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
   // LevelDB's files may contain sensitive values, and only the mask limits their mode.
   process.umask(0o077);
   const clientLog = clientLogger(logger);
-  const certificates = watchCertificates(options.profile, logger);
+  let client: Client | undefined;
+  const certificates = relayCertificateWatch({
+    profile: options.profile,
+    logger,
+    now: () => Date.now(),
+    onRenewed: () => client?.reconnect(),
+  });
+  certificates.check();
+  setInterval(() => certificates.check(), certificateWatchMs).unref();
   // Undefined if the node accepts no orders.
   const orderSettings = readOrderSettings(options.profile);
   const restartRequest = new AbortController();
@@ -104,12 +83,12 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
       stateDirectoryProblem: () => unsafeDirectoryProblem(options.stateDirectory),
     },
     makeClient: (clientOptions) =>
-      connectWithProfile(options.profile, {
+      (client = connectWithProfile(options.profile, {
         ...clientOptions,
         name: 'futurestore-relay',
         logger: clientLog,
         rememberServersIn: options.stateDirectory,
-      }),
+      })),
     formatFuture: futureAsJson,
     version: packageVersion(),
     certificates: () =>

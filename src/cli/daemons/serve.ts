@@ -12,7 +12,7 @@ import type { RunningMember } from '../../store/index.ts';
 import { PolicyFileKeeper } from './policy-file-keeper.ts';
 import { recoveryActions } from '../access/recovery-requests.ts';
 import { checkAtStart } from './certificate-flaws.ts';
-import { CertificateReload } from './certificate-reload.ts';
+import { CertificateReload, certificatesOf, type LoadedCertificates } from './certificate-reload.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import type { GatewayWorkerData } from './gateway-thread.ts';
@@ -69,6 +69,7 @@ const logOptionsOf = ({ logLevel, self }: ServerConfiguration): LogOptions => ({
 
 interface Reloading {
   readonly warnings: () => readonly string[];
+  readonly inUse: () => LoadedCertificates;
   readonly stop: () => void;
 }
 
@@ -102,7 +103,32 @@ const startReloading = (
     members.reload();
     void reload.reloadAll();
   });
-  return { warnings: () => reload.warnings, stop: () => clearInterval(timer) };
+  return { warnings: () => reload.warnings, inUse: () => reload.inUse, stop: () => clearInterval(timer) };
+};
+
+/** Passes the gateway's credentials to the warnings and metrics. Returns the function that stops it. */
+const watchGatewayCredentials = (member: RunningMember, warnings: ServerWarnings): (() => void) => {
+  member.addGauge({
+    name: 'agent_certificate_expiration_timestamp_seconds',
+    help: 'Earliest expiry among the certificates of the agents connected to this server, as Unix time',
+    read: () => {
+      const { agentsUntilMs } = warnings.ofGateway;
+      return agentsUntilMs === undefined ? undefined : agentsUntilMs / 1000;
+    },
+  });
+  member.addGauge({
+    name: 'agent_certificates_expiring',
+    help: 'Principals connected to this server with a certificate that is due for renewal',
+    read: () => warnings.ofGateway.expiringAgents.length,
+  });
+  const poll = (): void =>
+    void member.gateway.credentials().then(
+      (credentials) => warnings.gatewayReported(credentials),
+      // Only a gateway thread that has exited fails, and that ends the server.
+      () => undefined,
+    );
+  const timer = setInterval(poll, filePollMs);
+  return () => clearInterval(timer);
 };
 
 /** A shutdown that exceeds its grace period by this much is treated as hung. */
@@ -223,8 +249,10 @@ export const serve = async (
   process.on('uncaughtException', fatalErrors.handle);
   process.on('unhandledRejection', fatalErrors.handle);
 
+  let reloading: Reloading | undefined;
+  const loaded = (): LoadedCertificates => reloading?.inUse() ?? certificatesOf(files);
   // These four supply the warnings in the server's status, so they are created before the store starts.
-  const serverWarnings = new ServerWarnings(configuration, logger);
+  const serverWarnings = new ServerWarnings(configuration, loaded, logger);
   const policyKeeper = new PolicyFileKeeper(configuration, logger);
   const backups = configuration.backup && new Backups(configuration.backup, configuration, logger);
   const dataLoss = new DataLossDetector(configuration, logger);
@@ -233,10 +261,11 @@ export const serve = async (
   let member: RunningMember | undefined;
   let orchestrator: Supervisor | undefined;
   let jobs: JobThreads | undefined;
-  let reloading: Reloading | undefined;
+  let stopWatchingGateway: (() => void) | undefined;
   /** Stops what has been started. */
   const stopAll = async (graceMs: number): Promise<void> => {
     reloading?.stop();
+    stopWatchingGateway?.();
     orchestrator?.stop();
     jobs?.stop();
     await member?.stop(graceMs);
@@ -278,6 +307,7 @@ export const serve = async (
       logger.warn({ problem: text }, 'a certificate needs attention');
     // The store is running. Start what depends on it: monitoring, periodic jobs, the orchestrator and certificate reloading.
     serverWarnings.watch(member);
+    stopWatchingGateway = watchGatewayCredentials(member, serverWarnings);
     policyKeeper.watch(member);
     addConfigurationGauges(member, policyKeeper);
     logOutput.onDropped(

@@ -1,12 +1,13 @@
-/** A server's warnings for its operators: certificates that expire soon, and clock skew. */
+/** A server's warnings for its operators: certificates in use that expire soon, and clock skew. */
 import { fileReader } from '../../store/index.ts';
-import type { StartMemberOptions } from '../../store/index.ts';
+import type { GatewayCredentials, StartMemberOptions } from '../../store/index.ts';
 import type { PolicyDocument } from '../../protocol/scopes/index.ts';
-import { credentialsIn } from '../../lib/certificates/index.ts';
+import { credentialsIn, type CredentialFacts } from '../../lib/certificates/index.ts';
+import { isoTime } from '../../lib/values/index.ts';
+import type { LoadedCertificates } from './certificate-reload.ts';
 import { CertificateWatch, certificateWatchMs } from './certificate-watch.ts';
 import type { CredentialSource } from './certificate-watch.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
-import { readPolicyDocument } from './server-files.ts';
 
 interface WarningsLogger {
   warn(fields: object, message: string): void;
@@ -25,13 +26,22 @@ interface RunningServer {
 export const clockDifferenceMsMax = 60_000;
 const clockWarningRepeatMs = 24 * 3600 * 1000;
 
+/** A status warning has at most 1,000 characters, and a name up to 128 after its realm. */
+const namesLengthMax = 700;
+
 const sourcesOf = (
-  { agents, peers }: ServerConfiguration,
-  { realms }: PolicyDocument,
+  configuration: ServerConfiguration,
+  { agents, peers, realms }: LoadedCertificates,
+  lists: GatewayCredentials['revocationLists'],
 ): CredentialSource[] => [
-  { use: 'agents', title: 'the certificate for agents', file: agents.cert },
-  { use: 'peers', title: 'the certificate for other servers', file: peers.cert },
-  { use: 'peers_ca', title: "the servers' CA", file: peers.ca },
+  { use: 'agents', title: 'the certificate for agents', file: configuration.agents.cert, text: agents.cert },
+  {
+    use: 'peers',
+    title: 'the certificate for other servers',
+    file: configuration.peers.cert,
+    text: peers.cert,
+  },
+  { use: 'peers_ca', title: "the servers' CA", file: configuration.peers.ca, text: peers.ca },
   ...Object.entries(realms).flatMap(([realm, { tls }]): CredentialSource[] => {
     if (tls === undefined) return [];
     const authority = {
@@ -41,12 +51,41 @@ const sourcesOf = (
       text: tls.issuer,
     };
     if (tls.crl === undefined) return [authority];
-    return [
-      authority,
-      { use: 'revocation_list', title: `a revocation list of the realm ${realm}`, realm, file: tls.crl },
-    ];
+    const facts = lists.filter((list) => list.realm === realm).map(listFacts);
+    const title = `a revocation list of the realm ${realm}`;
+    // If the gateway has no list, the file may show why.
+    const list = { use: 'revocation_list', title, realm, file: tls.crl, ...(facts.length > 0 && { facts }) };
+    return [authority, list];
   }),
 ];
+
+const listFacts = ({
+  name,
+  fromMs,
+  untilMs,
+}: GatewayCredentials['revocationLists'][number]): CredentialFacts => ({
+  role: 'revocation list',
+  name,
+  issuer: name,
+  serial: undefined,
+  fromMs,
+  untilMs,
+});
+
+const agentsProblem = ({ expiringAgents }: GatewayCredentials): string | undefined => {
+  if (expiringAgents.length === 0) return undefined;
+  const names: string[] = [];
+  for (const { principal, untilMs } of expiringAgents) {
+    const name = `${principal} (${isoTime(untilMs).slice(0, 'YYYY-MM-DD'.length)})`;
+    if ([...names, name].join(', ').length > namesLengthMax) break;
+    names.push(name);
+  }
+  const omitted = expiringAgents.length - names.length;
+  return (
+    `agents are connected with certificates that expire soon: ${names.join(', ')}${omitted > 0 ? ` and ${omitted} more` : ''}: ` +
+    'renew them with futurestore cert renew or your CA, and restart the programs that keep their connection'
+  );
+};
 
 export class ServerWarnings {
   readonly #certificates: CertificateWatch;
@@ -54,20 +93,26 @@ export class ServerWarnings {
   readonly #now: () => number;
   readonly #timer: NodeJS.Timeout;
   #server: RunningServer | undefined;
+  #ofGateway: GatewayCredentials = { expiringAgents: [], revocationLists: [] };
+  #agentsProblem: string | undefined;
   #clockProblem: string | undefined;
   #clusterTimeProblem: string | undefined;
   #clockLoggedMs = -Infinity;
 
   /** Checks immediately, and then every minute until `close`. `now`: milliseconds since 1970. */
-  constructor(configuration: ServerConfiguration, logger: WarningsLogger, now: () => number = Date.now) {
+  constructor(
+    configuration: ServerConfiguration,
+    loaded: () => LoadedCertificates,
+    logger: WarningsLogger,
+    now: () => number = Date.now,
+  ) {
     this.#logger = logger;
     this.#now = now;
     this.#certificates = new CertificateWatch({
-      sources: () =>
-        sourcesOf(
-          configuration,
-          this.#server?.status().policies ?? readPolicyDocument(configuration.policyFile),
-        ),
+      sources: () => {
+        const { realms } = this.#server?.status().policies ?? loaded();
+        return sourcesOf(configuration, { ...loaded(), realms }, this.#ofGateway.revocationLists);
+      },
       files: fileReader,
       factsIn: (text) => credentialsIn(text).flatMap(({ facts }) => facts ?? []),
       logger,
@@ -83,6 +128,16 @@ export class ServerWarnings {
     this.#server = server;
   }
 
+  /** What the gateway has reported last. */
+  get ofGateway(): GatewayCredentials {
+    return this.#ofGateway;
+  }
+
+  gatewayReported(credentials: GatewayCredentials): void {
+    this.#ofGateway = credentials;
+    this.#agentsProblem = agentsProblem(credentials);
+  }
+
   /** The credentials found by the last check, for the metrics. */
   get credentials(): ReturnType<StartMemberOptions['credentials']> {
     return this.#certificates.inUse.map(({ source: { use, realm = '' }, facts }) => ({
@@ -95,10 +150,12 @@ export class ServerWarnings {
 
   /** The current warnings, for this server's status. */
   get texts(): readonly string[] {
-    const timeProblems = [this.#clusterTimeProblem, this.#clockProblem].filter(
-      (problem) => problem !== undefined,
-    );
-    return [...timeProblems, ...this.#certificates.warnings];
+    return [
+      this.#clusterTimeProblem,
+      this.#clockProblem,
+      ...this.#certificates.warnings,
+      this.#agentsProblem,
+    ].filter((problem) => problem !== undefined);
   }
 
   check(): void {

@@ -1,11 +1,13 @@
 /** The checks that ask the servers. */
 import { isDown, problemOfServer, scopeIn } from '../../dashboard/index.ts';
+import { credentialsIn } from '../../lib/certificates/index.ts';
 import { probeNode } from '../../orchestration/operations/index.ts';
 import { readNodeRecord, sandboxProblem, type NodeRecord } from '../../orchestration/plans/index.ts';
 import { hasErrorCode, damagedPrefix, notReadyPrefix, type ClusterStatus } from '../../protocol/index.ts';
-import { nodeKey, nodeRecordKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
+import { certificateKey, nodeKey, nodeRecordKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { nodeWrittenKeys, parsePrincipal } from '../../protocol/scopes/index.ts';
 import { readOrderSettings } from '../../relay/index.ts';
+import { validityProblem } from '../access/certificate-advice.ts';
 import { leaderOf } from '../command/output.ts';
 import { isBehind, newestOf } from '../command/version-order.ts';
 import { clockDifferenceMsMax } from '../daemons/server-warnings.ts';
@@ -118,6 +120,24 @@ export const fetchNodeRecord = async (
   const read = readNodeRecord(value);
   if (read.ok) return read.value;
   throw new Error(`${read.problem}: restart the relay of ${node}`);
+};
+
+/** Warns of the certificate that the node's relay has published, which works for an offline node too. A relay with a token has none. */
+export const checkNodeCertificate = async (
+  { client, timeoutMs }: Connection,
+  node: string,
+  nowMs: number,
+): Promise<readonly Finding[]> => {
+  let future;
+  try {
+    future = await client.get(certificateKey(node), { timeoutMs });
+  } catch (error) {
+    if (!hasErrorCode(error, 'PERMISSION_DENIED')) throw error;
+    return [skipped(`you may not read ${certificateKey(node)}: run futurestore doctor on ${node}`)];
+  }
+  const facts = credentialsIn(new TextDecoder().decode(future?.value))[0]?.facts;
+  const problem = facts && validityProblem(facts, nowMs, `to ${node}`);
+  return problem === undefined ? [] : [warning(`the certificate of ${node} ${problem}`)];
 };
 
 /**

@@ -15,13 +15,14 @@ import {
   firstDefaultProfile,
 } from '../command/profile-places.ts';
 import { dial, type ConnectionAttempt } from './connections.ts';
-import { examineMachine, examineNode, type Examination } from './examine.ts';
+import { examineMachine, examineNode, examineReadiness, type Examination } from './examine.ts';
 import { findingsOf, type Finding } from './findings.ts';
 import { defaultConfig, defaultSocket, findMachine, type MachineOptions } from './machine.ts';
 import { systemdUnits } from './units.ts';
 
 interface DoctorOptions extends ClientOptions, MachineOptions {
   readonly node?: string;
+  readonly ready?: true;
 }
 
 const help = `
@@ -64,12 +65,12 @@ const findUserProfile = (
 };
 
 const doctor = async (environment: CommandEnvironment, options: DoctorOptions): Promise<void> => {
-  const { node, json = false } = options;
+  const { node, ready = false, json = false } = options;
   if (node !== undefined && !isSegment(node)) throw badOption('--node', node, 'not the name of one node');
   const timeoutMs = Math.min(await timeoutOf(options), timerMsMax);
   // The command examines either this machine or, with --node, another node through the cluster.
   const machine = node === undefined ? findMachine(options, environment) : undefined;
-  const profile = findUserProfile(environment, options);
+  const profile = ready ? undefined : findUserProfile(environment, options);
   const tokenFile = options.tokenFile && resolve(environment.workingDirectory, options.tokenFile);
   // The checks connect as this machine's relay, and also as the user if that is another identity, which may have more permissions.
   const isUserSameAsRelay = profile === machine?.relay?.profile && tokenFile === undefined;
@@ -97,7 +98,7 @@ const doctor = async (environment: CommandEnvironment, options: DoctorOptions): 
     timeoutMs,
   };
   try {
-    if (machine !== undefined) await examineMachine(examination, machine);
+    if (machine !== undefined) await (ready ? examineReadiness : examineMachine)(examination, machine);
     if (node !== undefined) await examineNode(examination, node);
   } finally {
     for (const { connection } of attemptsToClose) await connection?.client.close();
@@ -112,10 +113,16 @@ export const addDoctorCommand = (program: Command, environment: CommandEnvironme
     .option('--socket <path>', `the relay's socket (default: ${defaultSocket})`)
     .option('--config <file>', `the server's settings (default: ${defaultConfig})`)
     .addOption(
-      new Option('--node <name>', "check only the cluster, and this node's version and orders").conflicts([
+      new Option(
+        '--node <name>',
+        "check only the cluster, and this node's certificate, version and orders",
+      ).conflicts(['relayProfile', 'socket', 'config']),
+    )
+    .addOption(
+      new Option('--ready', "check only that this machine's server is ready, as /readyz reports").conflicts([
+        'node',
         'relayProfile',
         'socket',
-        'config',
       ]),
     )
     .addHelpText('after', help)

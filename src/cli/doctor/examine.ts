@@ -15,6 +15,7 @@ import {
 import { packageVersion } from '../package-version.ts';
 import {
   checkClock,
+  checkNodeCertificate,
   checkOrder,
   checkPermissions,
   checkStatus,
@@ -127,10 +128,20 @@ const examineCluster = async (
 export const examineNode = async (examination: Examination, name: string): Promise<void> => {
   const { connection, findings = [] } = (await examination.dialAsUser()) ?? {};
   await examination.run('profile', () => findings);
+  if (connection !== undefined)
+    await examination.run('certificate', () => checkNodeCertificate(connection, name, examination.now()));
   // Ignore a missing node record here: `checkOrder` reports it.
   const record = connection && (await fetchNodeRecord(connection, name).catch(() => undefined));
   await examineCluster(examination, connection, { name, version: record?.version });
 };
+
+/** For `doctor --ready`. It needs only server.yaml and the admin port, so it also works in a relay's sandbox. */
+export const examineReadiness = ({ run, timeoutMs }: Examination, { server }: Machine): Promise<void> =>
+  run('server', () =>
+    server === undefined
+      ? [failed('this machine has no server: name its settings with --config')]
+      : checkReadiness(readServerConfiguration(server), timeoutMs),
+  );
 
 const serviceOf = (unit: Service['unit'], file: string): Service => ({
   unit,

@@ -1,6 +1,7 @@
 /** What a gateway offers to the rest of the server. An agent is any client. */
 import type { RealmDocument } from '../../protocol/scopes/index.ts';
 import type { AgentsMove, Gateway as DeliveryGateway } from '../server/index.ts';
+import type { GatewayCredentials } from './identity/credentials-in-use.ts';
 import type { CertificateAndKey, Listening, SharedSocket } from './sockets/listener.ts';
 
 /** The gateway as the rest of the server sees it. It may run in the main thread or in threads of its own. */
@@ -36,6 +37,8 @@ export interface AgentGateway {
   replaceFileRealms(realms: Readonly<Record<string, RealmDocument>>): Promise<void>;
   /** Reads changed revocation lists now. The gateway also does so every few seconds by itself. */
   lookForLists(): Promise<void>;
+  /** Looks at every connection, so call it only every few seconds. */
+  credentials(): Promise<GatewayCredentials>;
 }
 
 /** A gateway that runs in the thread of its caller. */

@@ -43,6 +43,7 @@ import type {
 import { RedirectRounds } from './balancing/redirect-rounds.ts';
 import { ConnectionAges } from './balancing/connection-ages.ts';
 import { TlsListener } from './sockets/tls-listener.ts';
+import { credentialsOf, type GatewayCredentials } from './identity/credentials-in-use.ts';
 import type { Identity } from './identity/identity.ts';
 import { PageBudget } from './quotas/page-budget.ts';
 import { RequestRates } from './quotas/request-rates.ts';
@@ -265,6 +266,13 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
 
   lookForLists(): Promise<void> {
     return this.#listener.reloadRevocationLists();
+  }
+
+  credentials(): Promise<GatewayCredentials> {
+    const { revocationLists = [] } = this.#listener.judge;
+    return Promise.resolve(
+      credentialsOf(this.#connections.values(), revocationLists, this.#setup.clock.wallMs()),
+    );
   }
 
   closeIfReplaced(principal: string, newerAgeMs: number): void {

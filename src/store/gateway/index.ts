@@ -23,6 +23,7 @@ export type {
   CreateListener,
 } from './sockets/listener.ts';
 export { checkRealms } from './identity/identity.ts';
+export type { GatewayCredentials } from './identity/credentials-in-use.ts';
 export type { Identity } from './identity/identity.ts';
 export { parsePolicyFile } from './access/policy-file.ts';
 export { policyTrialProblem } from './access/policy-trial.ts';

@@ -28,6 +28,16 @@ export type { Identity, IdentityVerdict, Proof, ProvenCertificate, RefusedIdenti
 
 export type Proved<T> = { readonly ok: true; readonly proved: T } | RefusedIdentity;
 
+/** A revocation list that is enforced. It stays so if its file is replaced by one that cannot be used. */
+export interface ListInUse {
+  readonly realm: string;
+  /** The name of its CA. */
+  readonly name: string;
+  /** Milliseconds since 1970. */
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
 interface IdentityLogger {
   info(fields: object, message: string): void;
   error(fields: object, message: string): void;
@@ -77,6 +87,17 @@ export class Realms {
   get authorities(): string[] {
     return [...this.#table.values()].flatMap((realm) =>
       realm.authorities.map(({ certificate }) => certificate.toString()),
+    );
+  }
+
+  get revocationLists(): readonly ListInUse[] {
+    return [...this.#table.values()].flatMap(({ name: realm, revocationLists }) =>
+      Array.from(revocationLists?.values() ?? [], ({ name, fromMs, untilMs }) => ({
+        realm,
+        name,
+        fromMs,
+        untilMs,
+      })),
     );
   }
 

@@ -10,6 +10,8 @@ import type {
 import { errorMessage } from '../../../lib/values/index.ts';
 
 interface VerifiedList extends RevokedSerials {
+  /** The name of its CA. */
+  readonly name: string;
   /** When the list was issued, in milliseconds since 1970. */
   readonly fromMs: number;
 }
@@ -71,7 +73,12 @@ export const readRevocationLists = async ({
     if (untilMs <= wallMs) throw unusable(`expired at ${new Date(untilMs).toISOString()}`);
     // Keep the newest list of each CA.
     if (isNewerThan(fromMs, lists.get(signer.fingerprint)))
-      lists.set(signer.fingerprint, { serials: await serialsOf(list, source), fromMs, untilMs });
+      lists.set(signer.fingerprint, {
+        name: list.issuerCommonName ?? list.issuer,
+        serials: await serialsOf(list, source),
+        fromMs,
+        untilMs,
+      });
   }
   if (lists.size === 0) throw new Error(`${source} has no list from any of the realm's CAs`);
   return lists;

@@ -2,7 +2,7 @@
 import type { RawData } from 'ws';
 import type { FrameCodec } from '../../../protocol/index.ts';
 import type { RealmDocument } from '../../../protocol/scopes/index.ts';
-import type { Identity, IdentityVerdict } from '../identity/identity.ts';
+import type { Identity, IdentityVerdict, ListInUse } from '../identity/identity.ts';
 import type { GatewaySetup } from '../setup.ts';
 
 /** What is used here of a WebSocket. The real one is in `agent-web-socket.ts`. */
@@ -54,6 +54,7 @@ export interface IdentityJudge {
   /** Changes whenever all connections must be judged again. */
   readonly version: number;
   readonly takesTokens?: boolean;
+  readonly revocationLists?: readonly ListInUse[];
   /** Returns the same identity if nothing about it has changed. */
   judgeAgain(identity: Identity, wallMs: number): IdentityVerdict;
 }

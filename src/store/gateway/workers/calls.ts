@@ -6,6 +6,7 @@ import { FuturestoreError, isErrorCode } from '../../../protocol/index.ts';
 import type { AgentsMove } from '../../server/index.ts';
 import type { RealmDocument } from '../../../protocol/scopes/index.ts';
 import type { CertificateAndKey, Listening, SharedSocket } from '../sockets/listener.ts';
+import type { GatewayCredentials } from '../identity/credentials-in-use.ts';
 import type { LocalGateway } from '../gateway.ts';
 
 export interface Calls {
@@ -35,6 +36,7 @@ export interface Calls {
   };
   /** Reads changed certificate revocation lists now. */
   readonly lookForLists: { readonly argument: null; readonly result: void };
+  readonly credentials: { readonly argument: null; readonly result: GatewayCredentials };
 }
 
 export type CallName = keyof Calls;
@@ -60,6 +62,7 @@ export const perform: { readonly [Name in CallName]: Perform<Name> } = {
   replaceCertificate: (gateway, certificate) => gateway.replaceCertificate(certificate),
   replaceFileRealms: (gateway, realms) => gateway.replaceFileRealms(realms),
   lookForLists: (gateway) => gateway.lookForLists(),
+  credentials: (gateway) => gateway.credentials(),
 };
 
 /** The parts of an error that are needed in the other thread. `port` and `syscall` belong to errors of `listen`. */

@@ -8,6 +8,7 @@ import type { Policies, RealmDocument } from '../../../protocol/scopes/index.ts'
 import type { AgentsMove, Gateway as DeliveryGateway, GatewayPort } from '../../server/index.ts';
 import type { CertificateAndKey, Listening } from '../sockets/listener.ts';
 import type { AgentGateway } from '../gateway.ts';
+import { combinedCredentials, type GatewayCredentials } from '../identity/credentials-in-use.ts';
 import { gatewayLimits, systemClock } from '../settings.ts';
 import type { GatewayClock, GatewayLimits, GatewayLogger } from '../settings.ts';
 import { SocketCounts } from '../sockets/socket-counts.ts';
@@ -185,6 +186,10 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
   /** Reloads the revocation lists that have changed. */
   lookForLists(): Promise<void> {
     return this.#callAll('lookForLists', null);
+  }
+
+  async credentials(): Promise<GatewayCredentials> {
+    return combinedCredentials(await Promise.all(this.#links.map((link) => link.call('credentials', null))));
   }
 
   // ---- messages from the threads ----

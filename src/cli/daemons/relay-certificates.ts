@@ -1,0 +1,88 @@
+/** Follows the certificate that a relay presents: warns before it expires, and notices a renewal. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { loadProfile } from '../../client/index.ts';
+import {
+  certificateBlocks,
+  certificateFacts,
+  clientPemProblem,
+  validityState,
+} from '../../lib/certificates/index.ts';
+import { errorMessage } from '../../lib/values/index.ts';
+import { CertificateWatch } from './certificate-watch.ts';
+
+interface RelayCertificateOptions {
+  readonly profile: string;
+  readonly logger: {
+    warn(fields: object, message: string): void;
+    error(fields: object, message: string): void;
+  };
+  /** Milliseconds since 1970. */
+  readonly now: () => number;
+  /** Called when the same CA has renewed the certificate. A connection keeps the certificate that it began with. */
+  readonly onRenewed: () => void;
+}
+
+const problemOf = (cert: string, key: string): string | undefined => {
+  try {
+    if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key)))
+      return 'does not belong to the key: copy both files';
+  } catch (error) {
+    return `or its key cannot be read (${errorMessage(error)})`;
+  }
+  return clientPemProblem(cert);
+};
+
+const isValidAt = (cert: string, nowMs: number): boolean =>
+  ['valid', 'ends soon'].includes(validityState(certificateFacts(cert), nowMs));
+
+/** The caller must `check` it regularly. */
+export const relayCertificateWatch = ({
+  profile,
+  logger,
+  now,
+  onRenewed,
+}: RelayCertificateOptions): CertificateWatch => {
+  let presented: string | undefined;
+  let loggedCert: string | undefined;
+
+  const isUsable = (cert: string, key: string): boolean => {
+    const problem = problemOf(cert, key);
+    if (problem === undefined) return isValidAt(cert, now());
+    // Otherwise an unusable renewal would only show at the next connection, perhaps months later.
+    if (cert !== loggedCert)
+      logger.error(
+        { profile, problem: `cert ${problem}` },
+        "the servers would refuse the profile's certificate",
+      );
+    loggedCert = cert;
+    return false;
+  };
+
+  const follow = (cert: string | undefined, key = ''): void => {
+    const before = presented;
+    if (cert === before) return;
+    const isKept = cert !== undefined && !isUsable(cert, key) && before !== undefined;
+    if (isKept) return;
+    presented = cert;
+    if (before === undefined || cert === undefined) return;
+    // The servers may not trust another CA yet, so a working connection is not given up for it.
+    if (certificateFacts(cert).issuer === certificateFacts(before).issuer) onRenewed();
+  };
+
+  return new CertificateWatch({
+    sources: () => {
+      // `hasToken` keeps the loader from requiring a certificate.
+      const { cert, key, ca } = loadProfile(profile, /* hasToken */ true);
+      follow(cert, key);
+      return [
+        ...(presented === undefined
+          ? []
+          : [{ use: 'client', title: "this relay's certificate", text: presented }]),
+        { use: 'servers_ca', title: "the servers' CA", text: ca },
+      ];
+    },
+    factsIn: (text) => certificateBlocks(text).map(certificateFacts),
+    logger,
+    now,
+  });
+};

@@ -1,0 +1,71 @@
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
+import { relayCertificateWatch } from '../../src/cli/daemons/relay-certificates.ts';
+import { dayMs } from '../../src/lib/values/index.ts';
+import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
+
+let directory: ReturnType<typeof temporaryDirectory>;
+const at = (...path: string[]): string => join(directory.path, ...path);
+
+const init = async (name: string, atMs: number): Promise<void> => {
+  await initCluster({ directory: at(name), servers: 1, hosts: [], basePort: 7421, nowMs: atMs });
+  await runCommand(['cert', 'web1', '--dir', at(name)], { now: () => atMs });
+};
+
+beforeEach(async () => {
+  directory = temporaryDirectory();
+  await init('cluster', nowMs);
+});
+afterEach(() => directory.remove());
+
+/** A relay whose certificate has three days left. */
+const start = () => {
+  const state = { nowMs, renewals: 0, errors: [] as object[] };
+  const watch = relayCertificateWatch({
+    profile: at('cluster/agents/web1.yaml'),
+    logger: { warn() {}, error: (fields) => void state.errors.push(fields) },
+    now: () => state.nowMs,
+    onRenewed: () => (state.renewals += 1),
+  });
+  const warnings = (): string => (watch.check(), watch.warnings.join());
+  expect(warnings()).toBe('');
+  state.nowMs = (watch.inUse[0]?.facts.untilMs ?? 0) - 3 * dayMs;
+  expect(warnings()).toContain('expires at');
+  return { state, warnings };
+};
+
+const renew = (atMs: number, ...options: string[]) =>
+  runCommand(['cert', 'renew', 'web1', ...options, '--dir', at('cluster')], { now: () => atMs });
+
+test('a renewal without its key does not end the warning, and the complete one is presented at once', async () => {
+  const { state, warnings } = start();
+  const key = at('cluster/agents/web1.key');
+  const oldKey = readFileSync(key);
+  await renew(state.nowMs, '--new-key');
+  const newKey = readFileSync(key);
+  writeFileSync(key, oldKey);
+  for (const _ of [1, 2]) expect(warnings()).toContain('expires at');
+  expect(state).toMatchObject({ renewals: 0, errors: [{ problem: expect.stringContaining('the key') }] });
+  writeFileSync(key, newKey);
+  for (const _ of [1, 2]) expect(warnings()).toBe('');
+  expect(state.renewals).toBe(1);
+});
+
+test('a renewal is presented only once it is valid', async () => {
+  const { state, warnings } = start();
+  await renew(state.nowMs + dayMs);
+  expect([warnings(), state.renewals]).toEqual([expect.stringContaining('expires at'), 0]);
+  state.nowMs += dayMs;
+  expect([warnings(), state.renewals]).toEqual(['', 1]);
+});
+
+test('a working connection is not given up for a certificate of another CA', async () => {
+  const { state, warnings } = start();
+  await init('other', state.nowMs);
+  for (const file of ['agents/web1.pem', 'agents/web1.key'])
+    copyFileSync(at('other', file), at('cluster', file));
+  warnings();
+  expect(state.renewals).toBe(0);
+});
