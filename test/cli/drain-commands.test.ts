@@ -162,25 +162,45 @@ test('the list of members shows who is draining', async () => {
   expect(stdout).toContain('2   server-2  voter, draining');
 });
 
-test.each([
-  ['a drain is refused', 'futurestore() { return 7; }; ssh() { echo "$1"; }', ''],
-  [
-    'a server does not come back',
-    'futurestore() { :; }; ssh() { echo "$1"; return 1; }',
-    'root@fs1.example.com\n',
-  ],
-  [
-    'a host lacks curl',
-    'futurestore() { :; }; ssh() { PATH=/nonexistent /bin/sh -c "$2"; }',
-    'Install curl on fs1, and run the loop again.\n',
-  ],
-])('the upgrade of the docs touches no further server when %s', (_when, standIns, touched) => {
+describe("the maintenance guide's loop", () => {
   const [, withNpm = '', , withPackages = '', , loop = ''] = readFileSync(
     'docs/guides/maintenance.md',
     'utf8',
   ).split('```');
-  for (const block of [withNpm, withPackages]) {
-    const script = `${standIns}\n${block}file=/dev/null${loop}`;
-    expect(spawnSync('sh', ['-c', script], { encoding: 'utf8' }).stdout).toBe(touched);
-  }
+  /** Prints the drains and the installations. A command fails if it matches the shell pattern `failing`. */
+  const standIns = (failing: string, status: string): string => `
+    futurestore() { case $1 in status) echo '${status}';; drain) echo "$*";; esac; case $* in ${failing}) return 7;; esac; }
+    ssh() { case $2 in *'install '*) echo "install $1";; esac; case $* in ${failing}) return 1;; esac; }`;
+  const pass = (n: number): string =>
+    `drain server-${n} --wait\ninstall root@fs${n}.example.com\ndrain server-${n} --end\n`;
+  const expectOutput = (functions: string, expected: string): void => {
+    for (const block of [withNpm, withPackages]) {
+      const script = `${functions}\n${block}file=/dev/null${loop}`;
+      expect(spawnSync('sh', ['-c', script], { encoding: 'utf8' }).stdout).toBe(expected);
+    }
+  };
+
+  test('ends every drain, even if nothing restarts', () => {
+    expectOutput(standIns('nothing', ''), [1, 2, 3].map(pass).join(''));
+  });
+
+  test.each([
+    ['a drain is refused', '*--wait', 'drain server-1 --wait\ndrain server-1 --end\n'],
+    ['an installation fails', '*install\\ *', pass(1)],
+    ['a server does not come back', '*readyz*', pass(1)],
+  ])('leaves no drain, and touches no further server, when %s', (_when, failing, expected) => {
+    expectOutput(standIns(failing, ''), expected);
+  });
+
+  test.each(['server-2  unreachable  3', 'server-2: not ready: it has fallen behind'])(
+    'touches no server while status says %s',
+    (line) => {
+      expectOutput(standIns('nothing', line), `${line}\nRepair that server first.\n`);
+    },
+  );
+
+  test('drains no server whose host lacks curl', () => {
+    const withoutCurl = `${standIns('nothing', '')}\nssh() { PATH=/nonexistent /bin/sh -c "$2"; }`;
+    expectOutput(withoutCurl, 'Install curl on fs1, and run the loop again.\n');
+  });
 });

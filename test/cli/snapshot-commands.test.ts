@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { readServerConfiguration, readServerFiles } from '../../src/cli/daemons/server-files.ts';
 import type { SnapshotReadPart } from '../../src/protocol/index.ts';
@@ -251,26 +251,53 @@ describe('snapshot restore', () => {
     expect(stdout).not.toMatch(/cancelled|paused/);
   });
 
-  test('the script of the docs works on a host whose data are lost, and keeps its old files', async () => {
+  test("the guide's script keeps the old files, moves no others, and can be run again until it has started a server", async () => {
     await saved();
     await run(['snapshot', 'restore', 'backup', 'restored', '--servers', '1']);
-    await run(['init', 'etc/futurestore', '--servers', '1']);
-    for (const place of ['root', 'var/lib/futurestore-server']) mkdirSync(at(place), { recursive: true });
-    const authority = readFileSync(at('etc/futurestore/ca/servers.pem'), 'utf8');
-    const [loop = ''] =
-      /^ +futurestore host-files [^`]*?"$\n(?=done)/m.exec(readFileSync('docs/guides/backup.md', 'utf8')) ??
-      [];
+    for (const old of ['cluster', 'etc/futurestore']) await run(['init', old, '--servers', '1']);
+    const state = 'var/lib/futurestore-server';
+    const others = ['backups/theirs', 'data/lost+found/theirs', 'data-4/CURRENT'].map((name) =>
+      at(state, name),
+    );
+    for (const file of [...others, at(state, 'data/000900.ldb'), at('root/.profile')]) {
+      mkdirSync(dirname(file), { recursive: true });
+      writeFileSync(file, 'old');
+    }
+    const authorityOf = (place: string): string => readFileSync(at(place, 'ca/servers.pem'), 'utf8');
+    const [ofHost, ofOld, ofNew] = ['etc/futurestore', 'cluster', 'restored'].map(authorityOf);
     const packed = await run(['host-files', 'server-1', '--dir', 'restored', '--with-data']);
-    writeFileSync(at('server-1.tar'), packed.stdoutBytes);
-    const standIns =
-      'futurestore() { cat server-1.tar; }; ssh() { (eval "$2"); }; systemctl() { echo "$1"; }; n=1';
-    const script = `${standIns}\n${loop.replaceAll(/ \/(?=etc|root|var|\n)/g, ` ${directory.path}/`)}`;
-    const follow = () => spawnSync('sh', ['-c', script], { cwd: directory.path, encoding: 'utf8' });
-    expect(follow()).toMatchObject({ stdout: 'enable\n', stderr: '' });
-    expect(readdirSync(at('var/lib/futurestore-server/data'))).toContain('CURRENT');
-    // A second time it changes nothing, since the old files would be lost.
-    expect(follow().stdout).toBe('');
-    expect(readFileSync(at('root/old/settings/ca/servers.pem'), 'utf8')).toBe(authority);
+    const script = (
+      readFileSync('docs/guides/backup.md', 'utf8')
+        .split('```')
+        .find((block) => block.includes('--with-data')) ?? ''
+    )
+      .replaceAll('1 2 3', '1')
+      .replaceAll(/ \/(?=etc|root|var|")/g, ` ${directory.path}/`);
+    /** `hostFilesCode`: 1 if the archive is cut off. */
+    const follow = (time: number, bytes: Uint8Array, hostFilesCode = 0): string => {
+      writeFileSync(at('server-1.tar'), bytes);
+      const standIns = `futurestore() { [ $1 = status ] || { cat server-1.tar; return ${hostFilesCode}; }; }
+        ssh() { (shift; eval "$*"); }; systemctl() { echo "$1"; }; date() { echo ${time}; }`;
+      return spawnSync('bash', ['-c', standIns + script], { cwd: directory.path, encoding: 'utf8' }).stdout;
+    };
+
+    expect(follow(1, packed.stdoutBytes.subarray(0, -1024), 1)).toBe('disable\n');
+    expect(authorityOf('cluster')).toBe(ofOld);
+    expect(follow(2, packed.stdoutBytes)).toBe('disable\nenable\n');
+    expect(follow(3, packed.stdoutBytes)).toMatch(/^There is no restored.*\n$/);
+
+    expect(readdirSync(at(state, 'data'))).toContain('CURRENT');
+    expect(readdirSync(at(state, 'data'))).not.toContain('000900.ldb');
+    expect(readdirSync(at('root/before-restore-1/data'))).toEqual(['000900.ldb']);
+    expect(others.map((file) => readFileSync(file, 'utf8'))).toEqual(['old', 'old', 'old']);
+    expect(
+      ['root/before-restore-1/settings', 'cluster-before-restore-2', 'cluster', 'etc/futurestore'].map(
+        authorityOf,
+      ),
+    ).toEqual([ofHost, ofOld, ofNew, ofNew]);
+    expect(await run(['host-files', 'server-1', '--dir', 'cluster', '--with-data'])).toMatchObject({
+      code: 2,
+    });
   });
 
   test('of a damaged file, or into a directory that is not empty, leaves nothing behind', async () => {

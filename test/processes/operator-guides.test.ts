@@ -205,7 +205,7 @@ test.skipIf(missing !== undefined)(
     // An upgrade is abandoned before its last server, and rolled back.
     const withNpm = upgradeWith('npm install');
     const withPackages = upgradeWith('apt-get install');
-    const relayWithNpm = printed('upgrade', 'futurestore-relay');
+    const relayWithNpm = printed('upgrade', 'restart futurestore-relay');
     await follow(loopingOver(withPackages, '2 3'), current);
     await follow(relayWithNpm, current);
     await eventually(versions).toEqual([earlier, current, current, current]);
@@ -231,12 +231,10 @@ test.skipIf(missing !== undefined)(
     await follow('ssh root@fs4.example.com systemctl disable --now futurestore-server');
     await follow(printed('backup', '--authorities'));
     await follow(printed('backup', '--with-data'));
-    expect(await follow('futurestore get shared/greeting --profile restored/admin.yaml')).toBe('hello');
+    expect(await follow('futurestore get shared/greeting')).toBe('hello');
     await eventually(() => throughRelay('list shared/greeting')).toContain('shared/greeting');
     await throughRelay('resolve nodes/web1/out/after restore');
-    expect(await follow('futurestore await nodes/web1/out/after --profile restored/admin.yaml')).toBe(
-      'restore',
-    );
+    expect(await follow('futurestore await nodes/web1/out/after')).toBe('restore');
   },
 );
 
@@ -327,7 +325,6 @@ test.skipIf(missing !== undefined)(
       `ssh root@fs2.example.com 'cat > saved && futurestore snapshot restore saved trial' < rollback.snapshot`,
     );
     await follow(printed('backup', '--with-data'));
-    await follow('mv cluster before && mv restored cluster');
     await agentsContinue();
     await replaceServer();
   },
