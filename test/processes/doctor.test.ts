@@ -3,6 +3,7 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, wr
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import type { Client } from '../../src/client/index.ts';
+import { leafDays } from '../../src/lib/issuing/index.ts';
 import { isPuppetInstalled } from '../../src/orchestration/work/index.ts';
 import { runCommand } from '../cli/support/command.ts';
 import { OrderNodes } from '../support/order-nodes.ts';
@@ -136,6 +137,48 @@ test('a refused order does not pass for an executed one', async () => {
     puppet: like(/^failed: .*set orders.puppet/),
   });
 });
+
+test('--ready checks only the server', async () => {
+  expect(await doctor('--ready --config server-1/server.yaml')).toEqual({ code: 0, server: passed });
+});
+
+test(
+  'names a node whose certificate has three days left, until its relay presents a renewed one',
+  { timeout: 300_000 },
+  async () => {
+    const site = await ProcessCluster.start({ servers: 1, settings: { gateway: { workers: 1 } } });
+    const relays = new OrderNodes(site);
+    onTestFinished(async () => {
+      await relays.close();
+      await site.close();
+    });
+    const command = async (line: string, daysAgo = 0): Promise<string> => {
+      const now = (): number => Date.now() - daysAgo * 86_400_000;
+      const variables = { FUTURESTORE_PROFILE: 'admin.yaml' };
+      return (await runCommand(line.split(' '), { workingDirectory: site.path(), variables, now })).stdout;
+    };
+    const metrics = async (): Promise<object> => {
+      const seconds = await site.metric(1, 'futurestore_agent_certificate_expiration_timestamp_seconds');
+      return {
+        days: Math.round(((seconds ?? 0) - Date.now() / 1000) / 86_400),
+        due: await site.metric(1, 'futurestore_agent_certificates_expiring'),
+      };
+    };
+    await command('cert old1 --dir .', leafDays('old1') - 3);
+    relays.start('old1');
+    await expect.poll(metrics).toEqual({ days: 3, due: 1 });
+    expect(await command('status')).toMatch(/^server-1: .* expire soon: agents:old1 /m);
+    const warning = /^warning +certificate +the certificate of old1 expires .* cert renew old1 .* to old1$/m;
+    await expect.poll(() => command('doctor --node old1')).toMatch(warning);
+
+    await command('cert renew old1 --dir .');
+    // A relay looks at its certificate once a minute.
+    const patiently = { timeout: 180_000, interval: 2000 };
+    await expect.poll(metrics, patiently).toEqual({ days: leafDays('old1'), due: 0 });
+    await expect.poll(() => command('doctor --node old1'), patiently).not.toContain('expire');
+    expect(await command('nodes')).toMatch(/^old1 +connected/m);
+  },
+);
 
 test('finds a wrong clock and expired certificates', async () => {
   expect(await doctor(relay('web1'), -120_000)).toMatchObject({
@@ -284,6 +327,10 @@ test('finds a stopped server despite failover, a lost majority, and a cluster th
       clock: like(/^(failed|unknown)/),
       cluster: like(/^(failed|unknown)/),
     });
+  expect(await doctor('--ready --config server-3/server.yaml')).toEqual({
+    code: 3,
+    server: like(/^failed: .*not ready/),
+  });
   await cluster.kill(3);
   await expect
     .poll(() => doctor(relay('web1')))

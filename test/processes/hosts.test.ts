@@ -1,15 +1,16 @@
 /**
- * An operator follows the deployment, orders and turns guides on minimal Debian hosts that boot and reboot. The commands come from the
- * guides, and run on the host `ws` or where the guide says. Each test continues from the one before.
+ * An operator follows the guides on minimal Debian hosts that have Puppet, and that boot and reboot. The commands come from the guides,
+ * and run on the host `ws` or where the guide says. Each test continues from the one before.
  */
 import { readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import process from 'node:process';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { builtVersion, packageParts } from '../../scripts/packaging/contents.ts';
 import { debOf } from '../../scripts/packaging/deb.ts';
-import { nodeBinary } from '../../scripts/packaging/node-binary.ts';
+import { nodeBinary, type NodeBinary } from '../../scripts/packaging/node-binary.ts';
 import { Hosts, missingForHosts, type Host } from '../support/hosts/hosts.ts';
+import { buildOf, previousRelease } from '../support/other-build.ts';
 import { sleep } from '../support/process-cluster.ts';
 
 const missing = process.arch === 'x64' ? missingForHosts() : 'amd64, whose package the guides name';
@@ -17,6 +18,7 @@ if (missing !== undefined) console.warn(`SKIPPED: booting hosts needs ${missing}
 
 const version = builtVersion(resolve('.'));
 const deb = `futurestore_${version}_amd64.deb`;
+let node: Promise<NodeBinary>;
 let hosts: Hosts;
 let ws: Host;
 let web1: Host;
@@ -111,7 +113,8 @@ const whileWriting = async (prefix: string, work: () => Promise<void>): Promise<
 describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 }, () => {
   beforeAll(async () => {
     // With the real Node.js, whose libraries the hosts lack.
-    const built = nodeBinary('x64').then((node) => debOf(packageParts(resolve('.'), node), 'amd64', 0));
+    node = nodeBinary('x64');
+    const built = node.then((binary) => debOf(packageParts(resolve('.'), binary), 'amd64', 0));
     built.catch(() => undefined);
     hosts = await Hosts.start(['ws', 'fs1', 'fs2', 'fs3', 'web1']);
     [ws, web1] = [hosts.get('ws'), hosts.get('web1')];
@@ -173,7 +176,7 @@ describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 
       output: expect.stringContaining('refuses file orders'),
     });
 
-    await web1.ask(`set -e; rm /etc/systemd/system/futurestore-relay.service.d/sandbox.conf\n${steps}`);
+    await web1.ask(`set -e\n${steps}`);
     await eventually(() => follow('futurestore nodes')).not.toContain('sandbox');
     expect(await follow(mentioned('orders', 'futurestore doctor --node web1'))).toContain('web1 executed');
     expect(await removeKey()).toMatchObject({ code: 0 });
@@ -259,12 +262,59 @@ describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 
   });
 
   test('relays on the servers accept reboots and a check, in their sandbox', async () => {
-    await follow(printed('deployment', 'in_sandbox'));
+    for (const _ of ['first', 'again']) await follow(printed('deployment', 'in_sandbox'));
     for (const host of servers) {
       await eventually(() => attempt(`futurestore get nodes/${host.name}/relay`)).toMatchObject({ code: 0 });
-      await slowDownClock(host);
     }
     expect(await follow(`futurestore nodes 'fs*'`)).not.toContain('sandbox');
+  });
+
+  const isReady = (host: Host): Promise<unknown> =>
+    eventually(() => host.run('futurestore doctor --ready')).toMatchObject({ code: 0 });
+
+  test('the reboots wait for a Puppet run, and stop at a server that runs but has not rejoined, also when repeated', async () => {
+    const fs1 = hosts.get('fs1');
+    const boots = servers.map((host) => host.boots);
+    const [boot = 0, ...otherBoots] = boots;
+    await fs1.ask(`sed -i '/^peers:/s/0.0.0.0/127.0.0.1/' /etc/futurestore/server.yaml`);
+    // Without a Puppet server, an agent still holds its lock while it runs this command.
+    await fs1.ask(
+      'install /dev/stdin /usr/local/bin/hold',
+      '#!/bin/sh\ntouch /run/held\nwhile [ -e /run/held ]; do sleep 1; done\n',
+    );
+    await fs1.ask(`set -e
+      directory=$(puppet config print ssldir)
+      mkdir -p $directory/certs $directory/private_keys
+      openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=own -keyout $directory/private_keys/own.pem -out $directory/certs/own.pem
+      cp $directory/certs/own.pem $directory/certs/ca.pem
+      systemd-run puppet agent --onetime --no-daemonize --certname own --certificate_revocation false \\
+        --server localhost --postrun_command /usr/local/bin/hold`);
+    await eventually(() => fs1.run('test -e /run/held')).toMatchObject({ code: 0 });
+
+    const script = printed('deployment', 'futurestore reboot').replace(/--check '.*'/, '$& --check-tries 4');
+    const rebooted = attempt(script);
+    await eventually(() => follow(`futurestore list 'nodes/fs1/orders/**' --values`)).toContain('"reboot"');
+    await sleep(20_000);
+    expect(fs1.boots).toBe(boot);
+    await fs1.ask('rm /run/held');
+    expect(await rebooted).toEqual({ code: 3, output: expect.stringContaining('server-1 is not ready') });
+    await fs1.ask('systemctl is-active futurestore-server');
+    expect(await attempt(script)).toMatchObject({ code: 3 });
+    expect(servers.map((host) => host.boots)).toEqual([boot + 1, ...otherBoots]);
+  });
+
+  const maintain = (release: string): Promise<string> =>
+    follow(`version=${release}${printed('maintenance', 'amd64.deb')}${printed('maintenance', 'for n in')}`);
+
+  test('the maintenance loop touches no server until that one is repaired', async () => {
+    await follow(`for n in 1 2 3; do ssh fs$n apt-get install -y curl; done`);
+    const output = await maintain(version);
+    expect(output).toContain('Repair that server first.');
+    expect(output).not.toContain('no longer accepts agents');
+    await follow(
+      `futurestore host-files server-1 --dir cluster | ssh fs1 'tar -x -C / && systemctl restart futurestore-server'`,
+    );
+    await isReady(hosts.get('fs1'));
   });
 
   /** Runs a command that reboots all servers. `endWait` ends each one's wait for the clock. */
@@ -286,8 +336,11 @@ describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 
     for (const host of servers) await host.ask('systemctl is-active futurestore-server');
   };
 
-  test('without a check, each server has finished its boot before the next goes down', () =>
-    whileWriting('unchecked', () => rebootServers(`futurestore reboot 'fs*'`, setClock)));
+  test('without a check, each server has finished its boot before the next goes down', async () => {
+    for (const host of servers) await slowDownClock(host);
+    await whileWriting('unchecked', () => rebootServers(`futurestore reboot 'fs*'`, setClock));
+    for (const host of servers) await isReady(host);
+  });
 
   test("the guide's command reboots one server at a time, even if each is started without its clock", () =>
     whileWriting('checked', () =>
@@ -295,4 +348,92 @@ describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 
         host.ask(printed('deployment', 'ignore-dependencies')),
       ),
     ));
+
+  /** Each server's and relay's version, once all of them serve. */
+  const expectAllToRun = async (release: string): Promise<void> => {
+    const state = async (): Promise<object> => ({
+      ...(JSON.parse(await follow('futurestore status --json')) as object),
+      ...(JSON.parse(await follow(`futurestore nodes 'fs*' --json`)) as object),
+    });
+    await eventually(state).toMatchObject({
+      members: servers.map(() => ({ version: release })),
+      nodes: servers.map(() => ({ connection: 'connected', relay: release })),
+    });
+    for (const [index, host] of servers.entries())
+      await host.ask(`curl -fs 127.0.0.1:744${index + 1}/readyz && systemctl is-active futurestore-relay`);
+  };
+
+  test('servers and their relays are rolled back, and upgraded again', async ({ skip, onTestFinished }) => {
+    for (const host of servers) await setClock(host);
+    const previous = await buildOf(previousRelease);
+    if (typeof previous === 'string') return skip(previous);
+    onTestFinished(() => previous.close());
+    const root = dirname(previous.module);
+    const contents = (await import(`${root}/scripts/packaging/contents.ts`)) as {
+      builtVersion: typeof builtVersion;
+      packageParts: typeof packageParts;
+    };
+    const earlier = contents.builtVersion(root);
+    await ws.ask(
+      `cat > futurestore_${earlier}_amd64.deb`,
+      await debOf(contents.packageParts(root, await node), 'amd64', 0),
+    );
+
+    await whileWriting('rollback', async () => {
+      await follow(printed('upgrade', 'in_sandbox'));
+      await maintain(earlier);
+      await expectAllToRun(earlier);
+      await maintain(version);
+      await expectAllToRun(version);
+    });
+  });
+
+  test('a second pass of the loop restarts nothing, and ends a drain that an interrupted one has left', async () => {
+    const processes = (): Promise<string[]> =>
+      Promise.all(servers.map((host) => host.ask('systemctl show --property MainPID futurestore-server')));
+    const before = await processes();
+    await follow('futurestore drain server-2 --wait');
+    await whileWriting('again', async () => void (await maintain(version)));
+    await expectAllToRun(version);
+    expect(await processes()).toEqual(before);
+  });
+
+  test('an interrupted restore is repeated, and leaves a share and a data disk in place', async () => {
+    const state = '/var/lib/futurestore-server';
+    const [fs1, fs2] = [hosts.get('fs1'), hosts.get('fs2')];
+    await fs1.ask(
+      `set -e; mkdir ${state}/backups; mount -t tmpfs share ${state}/backups; echo kept > ${state}/backups/theirs`,
+    );
+    await follow(
+      `futurestore resolve shared/greeting hello${printed('backup', 'verify backup.snapshot')}futurestore delete shared/greeting`,
+    );
+    await fs2.ask(`set -e; systemctl stop futurestore-server; cd ${state}; mv data /srv/disk
+      mkdir data /srv/disk/lost+found; mount --bind /srv/disk data`);
+
+    await follow(printed('backup', '--authorities'));
+    const copy = printed('backup', '--with-data');
+    const withoutFs3 = `ssh() { [[ $* != *fs3*tar* ]] && command ssh "$@"; }`;
+    expect((await attempt(withoutFs3 + copy)).code).not.toBe(0);
+    await follow(copy);
+    await expectAllToRun(version);
+    expect(await follow('futurestore get shared/greeting')).toBe('hello');
+    expect(await fs1.ask(`cat ${state}/backups/theirs`)).toBe('kept');
+    expect(await fs2.ask('ls /srv/disk')).toMatch(/CURRENT[^]*lost\+found/);
+
+    await follow('futurestore resolve shared/after restore');
+    expect(await attempt(copy)).toEqual({
+      code: 1,
+      output: expect.stringContaining('There is no restored/'),
+    });
+    expect(await follow('futurestore get shared/after')).toBe('restore');
+  });
+
+  test('after the restore, the other guides work with cluster/', async () => {
+    await follow(printed('deployment', 'cert renew'));
+    await follow(printed('deployment', 'host-files server-'));
+    const restart = /`(file=\/dev\/null [^`]*)`/.exec(guide('maintenance'))?.[1] ?? 'false';
+    await follow(restart + printed('maintenance', 'for n in'));
+    await expectAllToRun(version);
+    expect(await follow('futurestore get shared/after')).toBe('restore');
+  });
 });

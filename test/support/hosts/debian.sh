@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the directory of a minimal Debian 12 with systemd, sshd and cron, and makes it first unless ~/.cache/futurestore has it.
+# Prints the directory of a minimal Debian 12 with systemd, sshd, cron and Puppet, and makes it first unless ~/.cache/futurestore has it.
 # Hosts reach no mirror, so its apt has a local one with the packages that a test may install.
 set -euo pipefail
 
@@ -8,7 +8,7 @@ make() { # directory
   read -r mirror < <(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian') || true
   # The mirror may be a snapshot, whose index has expired. That is accepted only if this machine's own apt accepts it.
   eval "$(apt-config shell checks_expiry Acquire::Check-Valid-Until/b)"
-  mmdebstrap --quiet --variant=apt --include=systemd,systemd-sysv,libpam-systemd,dbus,openssh-server,cron \
+  mmdebstrap --quiet --variant=apt --include=systemd,systemd-sysv,libpam-systemd,dbus,openssh-server,cron,puppet-agent \
     --aptopt='Acquire::Languages "none"' --aptopt='Acquire::Retries "3"' --aptopt="Acquire::Check-Valid-Until \"$checks_expiry\"" \
     --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/'{locale,doc,'man/*'}'/*' \
     --customize-hook='mkdir -p "$1/srv/mirror/partial" && APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qq install --download-only \
@@ -23,6 +23,10 @@ make() { # directory
   : >"$1/etc/resolv.conf"
   : >"$1/etc/machine-id"
   rm -f "$1"/etc/systemd/system/timers.target.wants/*
+  # There is no Puppet server, and no cloud to ask for facts.
+  systemctl --quiet --root="$1" disable puppet
+  mkdir -p "$1/etc/facter"
+  echo 'facts: { blocklist: [EC2, az_metadata, gce, cloud] }' >"$1/etc/facter/facter.conf"
 }
 
 if [ "${1:-}" = make ]; then
