@@ -42,14 +42,16 @@ const worstFirst = ['failed', 'unknown', 'warning', 'ok', 'skipped'] as const;
 const printSummaryAndExit = async (
   environment: CommandEnvironment,
   findings: readonly Finding[],
-  isJson: boolean,
+  { json, ready }: DoctorOptions,
 ): Promise<void> => {
   const counts = worstFirst
     .map((status) => ({ status, count: findings.filter((finding) => finding.status === status).length }))
     .filter(({ count }) => count > 0);
   const worst = counts[0]?.status;
-  if (isJson) await writeJson(environment, { status: worst, findings });
-  else environment.stdout.write(`\n${counts.map(({ status, count }) => `${status}: ${count}`).join(', ')}\n`);
+  if (json === true) await writeJson(environment, { status: worst, findings });
+  // A failed check of an order is reported by its last line, which must be the reason.
+  else if (ready !== true)
+    environment.stdout.write(`\n${counts.map(({ status, count }) => `${status}: ${count}`).join(', ')}\n`);
   if (worst === 'failed') throw new EndedWith(exitCodes.troubleFound);
   if (worst === 'unknown') throw new EndedWith(exitCodes.undecided);
 };
@@ -103,7 +105,7 @@ const doctor = async (environment: CommandEnvironment, options: DoctorOptions): 
   } finally {
     for (const { connection } of attemptsToClose) await connection?.client.close();
   }
-  await printSummaryAndExit(environment, findings, json);
+  await printSummaryAndExit(environment, findings, options);
 };
 
 export const addDoctorCommand = (program: Command, environment: CommandEnvironment): void => {
