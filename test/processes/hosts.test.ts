@@ -319,14 +319,14 @@ describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 
 
   /** Runs a command that reboots all servers. `endWait` ends each one's wait for the clock. */
   const rebootServers = async (command: string, endWait: (host: Host) => Promise<unknown>): Promise<void> => {
-    const boot = hosts.get('fs1').boots + 1;
+    const next = servers.map(({ boots }) => boots + 1);
     const rebooted = attempt(command);
     const endedEarly = rebooted.then(({ output }) => {
       throw new Error(`the command has ended before all servers were back:\n${output}`);
     });
     for (const [index, host] of servers.entries()) {
-      await Promise.race([bootsUntilClockWait(host, boot), endedEarly]);
-      expect(servers.map(({ boots }) => boots === boot)).toEqual(servers.map((_, at) => at <= index));
+      await Promise.race([bootsUntilClockWait(host, next[index] ?? 0), endedEarly]);
+      expect(servers.map(({ boots }, at) => boots === next[at])).toEqual(servers.map((_, at) => at <= index));
       expect(
         await outputOf(host, 'futurestore doctor --config /etc/futurestore/server.yaml --timeout 2s'),
       ).toMatch(/^failed +server +.* waiting for the clock/m);
