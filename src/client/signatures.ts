@@ -216,7 +216,7 @@ export const clientSignatures = {
 
   clock: { options },
   restoreFloor: { options },
-  reconnect: {},
+  reconnect: { throws: {} },
   status: { options },
   members: { options },
   addMember: {
