@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import process from 'node:process';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
 import { builtVersion, packageParts } from '../../scripts/packaging/contents.ts';
 import { debOf } from '../../scripts/packaging/deb.ts';
 import { nodeBinary, type NodeBinary } from '../../scripts/packaging/node-binary.ts';
@@ -363,11 +363,11 @@ describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 
       await host.ask(`curl -fs 127.0.0.1:744${index + 1}/readyz && systemctl is-active futurestore-relay`);
   };
 
-  test('servers and their relays are rolled back, and upgraded again', async ({ skip, onTestFinished }) => {
+  test('servers and their relays are rolled back, and upgraded again', async (context: TestContext) => {
     for (const host of servers) await setClock(host);
     const previous = await buildOf(previousRelease);
-    if (typeof previous === 'string') return skip(previous);
-    onTestFinished(() => previous.close());
+    if (typeof previous === 'string') context.skip(previous);
+    context.onTestFinished(() => previous.close());
     const root = dirname(previous.module);
     const contents = (await import(`${root}/scripts/packaging/contents.ts`)) as {
       builtVersion: typeof builtVersion;
