@@ -152,11 +152,8 @@ test(
       await relays.close();
       await site.close();
     });
-    const command = async (line: string, daysAgo = 0): Promise<string> => {
-      const now = (): number => Date.now() - daysAgo * 86_400_000;
-      const variables = { FUTURESTORE_PROFILE: 'admin.yaml' };
-      return (await runCommand(line.split(' '), { workingDirectory: site.path(), variables, now })).stdout;
-    };
+    const command = async (line: string): Promise<string> =>
+      (await run(line.split(' '), { cwd: site.path(), env: { FUTURESTORE_PROFILE: 'admin.yaml' } })).stdout;
     const metrics = async (): Promise<object> => {
       const seconds = await site.metric(1, 'futurestore_agent_certificate_expiration_timestamp_seconds');
       return {
@@ -164,7 +161,8 @@ test(
         due: await site.metric(1, 'futurestore_agent_certificates_expiring'),
       };
     };
-    await command('cert old1 --dir .', leafDays('old1') - 3);
+    const issuedAtMs = Date.now() - (leafDays('old1') - 3) * 86_400_000;
+    await runCommand(['cert', 'old1', '--dir', site.path()], { now: () => issuedAtMs });
     relays.start('old1');
     await expect.poll(metrics).toEqual({ days: 3, due: 1 });
     expect(await command('status')).toMatch(/^server-1: .* expire soon: agents:old1 /m);
