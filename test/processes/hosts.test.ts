@@ -172,7 +172,7 @@ describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 
       ${steps.replace('systemctl daemon-reload && ', '')}`);
     await expectSandboxRefusal();
     expect(await attempt('futurestore file upload writer.mjs /tmp/uploaded --nodes web1')).toEqual({
-      code: 3,
+      code: 2,
       output: expect.stringContaining('refuses file orders'),
     });
 
