@@ -3,7 +3,10 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
 import { relayCertificateWatch } from '../../src/cli/daemons/relay-certificates.ts';
+import { certificateFacts } from '../../src/lib/certificates/index.ts';
+import { createAuthority, issueLeaf } from '../../src/lib/issuing/index.ts';
 import { dayMs } from '../../src/lib/values/index.ts';
+import { ownCertificate } from '../../src/relay/index.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;
@@ -48,9 +51,11 @@ test('a renewal without its key does not end the warning, and the complete one i
   writeFileSync(key, oldKey);
   for (const _ of [1, 2]) expect(warnings()).toContain('expires at');
   expect(state).toMatchObject({ renewals: 0, errors: [{ problem: expect.stringContaining('the key') }] });
+  expect(ownCertificate(at('cluster/agents/web1.yaml')), 'it is not published').toBeUndefined();
   writeFileSync(key, newKey);
   for (const _ of [1, 2]) expect(warnings()).toBe('');
   expect(state.renewals).toBe(1);
+  expect(ownCertificate(at('cluster/agents/web1.yaml'))).toContain('BEGIN CERTIFICATE');
 });
 
 test('a renewal is presented only once it is valid', async () => {
@@ -68,4 +73,15 @@ test('a working connection is not given up for a certificate of another CA', asy
     copyFileSync(at('other', file), at('cluster', file));
   warnings();
   expect(state.renewals).toBe(0);
+});
+
+test('nor for one of a CA that was made anew under the same name', async () => {
+  const { state, warnings } = start();
+  const { name } = certificateFacts(readFileSync(at('cluster/ca/agents.pem'), 'utf8'));
+  const leaf = { commonName: 'web1', hosts: [], server: false, client: true };
+  const renewed = await issueLeaf(await createAuthority(name, state.nowMs), leaf, state.nowMs);
+  writeFileSync(at('cluster/agents/web1.pem'), renewed.certificate);
+  writeFileSync(at('cluster/agents/web1.key'), renewed.privateKey);
+  warnings();
+  expect(state).toMatchObject({ renewals: 0, errors: [] });
 });

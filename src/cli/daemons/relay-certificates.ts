@@ -4,6 +4,7 @@ import { loadProfile } from '../../client/index.ts';
 import {
   certificateBlocks,
   certificateFacts,
+  certificateParts,
   clientPemProblem,
   validityState,
 } from '../../lib/certificates/index.ts';
@@ -34,6 +35,18 @@ const problemOf = (cert: string, key: string): string | undefined => {
 
 const isValidAt = (cert: string, nowMs: number): boolean =>
   ['valid', 'ends soon'].includes(validityState(certificateFacts(cert), nowMs));
+
+const authorityKeyIdentifierOid = '2.5.29.35';
+
+/** A CA that was made anew usually keeps its name, so its key must match too. False if a certificate does not name that key. */
+const haveSameSigner = (...certs: readonly [string, string]): boolean => {
+  const [one, other] = certs.map((cert) => {
+    const { raw, issuer } = new X509Certificate(cert);
+    const key = certificateParts(raw).extensions.find(({ oid }) => oid === authorityKeyIdentifierOid);
+    return key && `${issuer} ${key.value.toString('hex')}`;
+  });
+  return one !== undefined && one === other;
+};
 
 /** The caller must `check` it regularly. */
 export const relayCertificateWatch = ({
@@ -66,7 +79,7 @@ export const relayCertificateWatch = ({
     presented = cert;
     if (before === undefined || cert === undefined) return;
     // The servers may not trust another CA yet, so a working connection is not given up for it.
-    if (certificateFacts(cert).issuer === certificateFacts(before).issuer) onRenewed();
+    if (haveSameSigner(cert, before)) onRenewed();
   };
 
   return new CertificateWatch({

@@ -2,6 +2,7 @@
  * This node's name according to its own profile. The servers also report the name, but a compromised server could claim that
  * web2 is web1, and send it what an operator signed for web1.
  */
+import { createPrivateKey } from 'node:crypto';
 import { certificatesIn } from '../../lib/certificates/index.ts';
 import { loadProfile } from '../../client/index.ts';
 import { namesIn } from '../../client/sealed/index.ts';
@@ -18,12 +19,15 @@ export const ownNames = (profile: string, settings: OrderSettings | undefined): 
 };
 
 /**
- * The relay's certificate as PEM, without the CA certificates that may follow it in the file. Undefined if there is none or it is
- * unreadable: the file can be replaced at any time, and may be half written.
+ * The relay's certificate as PEM, without the CA certificates that may follow it in the file. Undefined if there is none, or it is
+ * unreadable or not that of the key: the files can be replaced at any time, and may be half written.
  */
 export const ownCertificate = (profile: string): string | undefined => {
   try {
-    return certificatesIn(loadProfile(profile, mayHaveToken).cert ?? '')[0]?.toString();
+    const { cert = '', key } = loadProfile(profile, mayHaveToken);
+    const [certificate] = certificatesIn(cert);
+    const lacksKey = key !== undefined && certificate?.checkPrivateKey(createPrivateKey(key)) === false;
+    return lacksKey ? undefined : certificate?.toString();
   } catch {
     return undefined;
   }
