@@ -256,9 +256,12 @@ describe('snapshot restore', () => {
     await run(['snapshot', 'restore', 'backup', 'restored', '--servers', '1']);
     for (const old of ['cluster', 'etc/futurestore']) await run(['init', old, '--servers', '1']);
     const state = 'var/lib/futurestore-server';
-    const others = ['backups/theirs', 'data/lost+found/theirs', 'data-2026-copy/CURRENT'].map((name) =>
-      at(state, name),
-    );
+    const others = [
+      'backups/theirs',
+      'data/lost+found/theirs',
+      'data/theirs.log',
+      'data-2026-copy/CURRENT',
+    ].map((name) => at(state, name));
     for (const file of [
       ...others,
       at(state, 'data/000900.ldb'),
@@ -297,7 +300,7 @@ describe('snapshot restore', () => {
     // A later replacement gets this directory, and would not start with the old cluster's data.
     expect(readdirSync(at(state, 'data-4'))).toEqual([]);
     expect(readdirSync(at('root/before-restore-1/data-4'))).toEqual(['CURRENT']);
-    expect(others.map((file) => readFileSync(file, 'utf8'))).toEqual(['old', 'old', 'old']);
+    expect(others.map((file) => readFileSync(file, 'utf8'))).toEqual(others.map(() => 'old'));
     expect(
       ['root/before-restore-1/settings', 'cluster-before-restore-2', 'cluster', 'etc/futurestore'].map(
         authorityOf,
