@@ -48,7 +48,7 @@ export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
 export {
   areRivals,
-  hasHalfWayNode,
+  isMidway,
   hasLimit,
   isAtWork,
   isEnding,

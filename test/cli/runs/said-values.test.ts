@@ -137,6 +137,22 @@ test('a cut output can be compared, unless only its lost beginning could show a 
   });
 });
 
+test('a cut output fails no node that the step does not select', async () => {
+  const use = `${asParameter}, when: bundle.output == none`;
+  expect(await afterOutput({ text: full, bytes: 5000 }, use)).toMatchObject({ code: 0, orders: [] });
+});
+
+test('a sandbox does not prevent a run that skips its step', async () => {
+  const web2 = { ...nodeRecord, sandboxed: ['command'] };
+  const { client } = new FakeCluster({ web1: nodeRecord, web2 }, worker);
+  const site = inSite(`
+  - { name: work, command: work, targets: web1 }
+  - { name: tell, command: tell, targets: web2 }`);
+  const run = async (...flags: string[]) =>
+    (await runCommand(['plan', 'run', './p.yaml', ...flags], { ...site, client })).code;
+  expect([await run(), await run('--skip', 'tell')]).toEqual([2, 0]);
+});
+
 test('a value that was not said fails the node, and nothing is run without it', async () => {
   const cluster = new FakeCluster({ web1: nodeRecord }, worker);
   const plan = `

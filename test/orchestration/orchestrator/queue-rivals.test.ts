@@ -124,6 +124,17 @@ describe.each([
 });
 
 describe('nobody waits for', () => {
+  test("another schedule's run of a plan without a limit, even on the same nodes", async () => {
+    const site = await Site.begin(planOf(plain('backup', 'web1'), plain('tell', 'db1')));
+    const { admin, cluster } = site;
+    const nowMs = await cluster.act(admin.client.clock?.({}) ?? expect.unreachable());
+    const schedule = { plan: 'deploy', begins: { kind: 'once', atMs: nowMs + 3000 }, zone: 'UTC' } as const;
+    for (const name of ['shop', 'wiki']) await cluster.act(addSchedule(admin, { ...schedule, name }, nowMs));
+    await site.pass(5000);
+    const runs = cluster.runs.map(({ id }) => ({ plan: 'deploy', run: id }));
+    expect(site.working(...runs)).toEqual(['web1', 'web1']);
+  });
+
   test('a run on other nodes, although both drain on one balancer', async () => {
     const site = await Site.begin(planOf(loop));
     const texts = { deploy: planOf(loop), one: one.replace('targets: $node', 'targets: db1') };

@@ -235,6 +235,7 @@ describe('a run that has waited', () => {
     ['a loop', [loop, rollback]],
     ['a step with a limit', [limited('web'), rollback]],
     ['the test below it', [loop, plain('smoke', 'db1'), rollback.replace('web.failed', 'smoke.failed')]],
+    ['a skipped test', [loop, plain('smoke', 'db1'), rollback.replace('web.failed', 'smoke.skipped')]],
     [
       'a loop, by another loop',
       [loop, '{ name: undo, plan: one, for_each: { node: $nodes }, when: web.failed, always: true }'],

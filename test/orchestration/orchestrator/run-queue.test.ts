@@ -37,9 +37,9 @@ class StoredRun implements Contender {
   readonly wake = (): void => undefined;
   readonly #id: string;
 
-  constructor(id: string) {
+  constructor(id: string, itsPlan = plan) {
     this.#id = id;
-    this.#set(planRunKey('release', id), writePlanRun(runOf(plan)));
+    this.#set(planRunKey('release', id), writePlanRun(runOf(itsPlan)));
     runs.push(this);
   }
 
@@ -110,6 +110,16 @@ test('a run whose limited step was held back now waits for all of the first', ()
 test('of two runs that are both rolling, the newer one pauses', () => {
   const [first, second] = [new StoredRun('a').advance(2), new StoredRun('b').advance(2).withRecord({})];
   expect([first.next, second.next]).toEqual([orderKey('web2', 'a', 'update.1'), 'a']);
+});
+
+test('two runs without a limit that have both begun continue, because one may hold what the other needs', () => {
+  const plain = planOf(
+    stepOf('lock', { targets: ['db1'] }),
+    stepOf('unlock', { targets: ['db2'], require: ['lock'] }),
+  );
+  const [first, second] = [new StoredRun('a', plain).advance(1), new StoredRun('b', plain).advance(1)];
+  expect([first.next, second.next]).toEqual(['a', 'b'].map((id) => orderKey('db2', id, 'unlock.1')));
+  expect(new StoredRun('c', plain).next).toBe('b');
 });
 
 test('a run that has only prepared waits for a newer one that is rolling', () => {

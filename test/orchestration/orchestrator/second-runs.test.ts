@@ -64,6 +64,18 @@ describe('a second run', () => {
     expect(await site.awaitedBy(second)).toEqual([first.run]);
   });
 
+  test('of a plan without a limit passes an approval only before the first order', async () => {
+    const again = '{ name: again, approve: Sure? }';
+    const site = await Site.begin(planOf(ask, plain('lock', 'web1'), again, plain('unlock', 'web2')));
+    const [first, second] = [await site.start(), await site.start()];
+    await site.approve(second);
+    await site.finish(second, 1);
+    await site.approve(first);
+    expect((await site.status(second)).steps[2]?.asks).toBe('Sure?');
+    expect(site.working(first)).toEqual(['']);
+    expect(await site.awaitedBy(first)).toEqual([second.run]);
+  });
+
   test.each([
     ['a loop', loop],
     ['a step with a limit', limited('web', ', max_failures: 0')],

@@ -1,6 +1,6 @@
 /**
- * Judges the runs of one plan together, by their orders. Two runs are rivals if both have a limit and they share a node, which runs of
- * different schedules must roll. Otherwise they are rivals if they have the same nodes, and at least two. Only rivals wait for each other:
+ * Judges the runs of one plan together, by their orders. Runs of different schedules are rivals if they roll a common node. Others are if
+ * both have a limit and they share a node, or else if they have the same nodes, and at least two. Only rivals wait for each other:
  * - Their orders never interleave or overlap, except that others may go while a run waits for its approval, and has no node drained.
  * - The older one goes first, unless one of them has an approval.
  * - If one ends with a node drained while the other is queued, the other gives no order. It may only clean up, if it has given orders itself,
@@ -81,11 +81,10 @@ const areOfTwoSchedules = (one: Run, other: Run): boolean =>
   one.schedule !== undefined && other.schedule !== undefined && one.schedule !== other.schedule;
 
 const areRivals = (one: Run, other: Run): boolean => {
+  if (areOfTwoSchedules(one, other)) return overlap(one.rolledNodes, other.rolledNodes);
   if (one.rolledNodes.length === 0 || other.rolledNodes.length === 0)
     return one.nodes.length > 1 && one.nodes.join() === other.nodes.join();
-  return areOfTwoSchedules(one, other)
-    ? overlap(one.rolledNodes, other.rolledNodes)
-    : overlap(one.nodes, other.nodes);
+  return overlap(one.nodes, other.nodes);
 };
 
 export class SecondRunChecks {

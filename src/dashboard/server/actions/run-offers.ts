@@ -166,7 +166,8 @@ export const resumeOffers = (
   const { steps } = run.plan;
   const nodes = new Set(steps.flatMap(({ targets }) => targets));
   const mayResume =
-    mayControlPublishedRun(rights, facts) || (canRepeat(steps, nodeRecords) && mayRun(rights, plan, nodes));
+    mayControlPublishedRun(rights, facts) ||
+    (canRepeat(steps, nodeRecords, run.skip) && mayRun(rights, plan, nodes));
   const remaining = mayResume ? resumption() : undefined;
   if (remaining === undefined) return [];
   const warning = newerRunsWarning(

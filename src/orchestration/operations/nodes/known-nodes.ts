@@ -16,8 +16,12 @@ import { listAll } from '../reads.ts';
 export const knownNodes = async (client: StoreClient, timeoutMs: number): Promise<readonly KnownNode[]> =>
   nodesIn(await listAll(client, nodeRecordKey('*'), { timeoutMs, values: true }));
 
-export const refuseUnfitNodes = ({ steps }: Plan, nodes: readonly KnownNode[]): void => {
-  const problem = unfitNodesProblem(steps, nodeRecordsByName(nodes));
+export const refuseUnfitNodes = (
+  { steps }: Plan,
+  nodes: readonly KnownNode[],
+  skip: readonly string[] = [],
+): void => {
+  const problem = unfitNodesProblem(steps, nodeRecordsByName(nodes), skip);
   if (problem !== undefined) throw new OrchestrationError('unfit_nodes', problem);
 };
 

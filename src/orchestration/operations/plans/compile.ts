@@ -140,6 +140,7 @@ class PlanCompiler {
 export const preparePlan = async (
   context: OperationContext | OfflineContext,
   { plan, parameters = {} }: PlanRequest,
+  skippedIn: (compiled: Plan) => readonly string[] = () => [],
 ): Promise<PlanToRun> => {
   const { source, notify } = context;
   const cluster = context.client === undefined ? undefined : context;
@@ -175,7 +176,7 @@ export const preparePlan = async (
   if (!result.ok) throw compileError(result.problems);
   const warnings = result.warnings.map(planProblemText);
   for (const text of warnings) notify({ kind: 'plan_warning', text });
-  if (cluster !== undefined) refuseUnfitNodes(result.plan, allNodes);
+  if (cluster !== undefined) refuseUnfitNodes(result.plan, allNodes, skippedIn(result.plan));
   return {
     plan: result.plan,
     known: allNodes,

@@ -67,10 +67,14 @@ const includesValueSources = (steps: readonly Step[]): boolean => {
 };
 
 /** Whether the stored steps can run again as they are: none needs a new signature or a connected caller, and their nodes accept them. */
-export const canRepeat = (steps: readonly Step[], records: NodeRecords): boolean =>
+export const canRepeat = (
+  steps: readonly Step[],
+  records: NodeRecords,
+  skip: readonly string[] = [],
+): boolean =>
   !steps.some((step) => isSigned(step) || needsCaller(step.work)) &&
   includesValueSources(steps) &&
-  unfitNodesProblem(steps, records) === undefined;
+  unfitNodesProblem(steps, records, skip) === undefined;
 
 /** An older leader resumes a published plan from the stored result, which must therefore name the right nodes of each loop. */
 const refuseOutdated = (run: string, { value, result }: FinishedRun, stored: Future | undefined): void => {

@@ -112,7 +112,7 @@ export const launchRun = async (
   const { client, timeoutMs } = context;
   if (windowMs !== undefined) checkPositive('windowMs', windowMs);
   refuseUnknownResults(planned);
-  refuseUnfitNodes(planned.plan, known);
+  refuseUnfitNodes(planned.plan, known, planned.skip);
   await warnOfOtherRuns(context, planned);
   // Confirm before reading any local file: when another user's run is repeated, that user has chosen the paths.
   await beforeStart?.();
@@ -179,7 +179,7 @@ const skippedSteps = ({ steps }: Plan, { from, skip = [] }: StartRequest): reado
 /** Compiles a plan, stores its scripts and task files for the nodes, and starts it. */
 export const startPlan = async (context: OperationContext, request: StartRequest): Promise<StartedRun> => {
   const { noop = false, windowMs } = request;
-  const prepared = await preparePlan(context, request);
+  const prepared = await preparePlan(context, request, (plan) => skippedSteps(plan, request));
   const skip = skippedSteps(prepared.plan, request);
   const approvalProblem = bypassProblem({ plan: prepared.plan, skip });
   if (approvalProblem !== undefined) throw new OrchestrationError('approval_required', approvalProblem);

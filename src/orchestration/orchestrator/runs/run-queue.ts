@@ -9,8 +9,8 @@
  * |           | nodes that others have left half-way        | the state, and another checks again  | `ended`                             |
  * | `going`   | gives orders; with `stoppedFor`, only those | `going`; or none or `aside`, if it   | `waiting`, `aside`, `ended`         |
  * |           | of its cleanups                             | has given an order since             |                                     |
- * | `aside`   | only waits for an approval, and has no      | `aside`                              | `waiting`, `ended`                  |
- * |           | half-way node                               |                                      |                                     |
+ * | `aside`   | only waits for an approval, and is not      | `aside`                              | `waiting`, `ended`                  |
+ * |           | midway (`isMidway`)                         |                                      |                                     |
  *
  * The order holds even if two servers believe that they lead. A leader that knows a run's rank also knows all lower ones. It lets the run go once
  * each rival with a lower rank has ended or stands aside, and neither is undone:
@@ -18,12 +18,13 @@
  * - A run that stands aside gets a new rank before its next order.
  *
  * A leader without the queue may have let two rivals go. One of them then returns to `waiting`, and only finishes the nodes that it has started.
+ * Two such runs without a limit both continue, because one may hold something that the other awaits.
  */
 import assert from 'node:assert/strict';
 import {
   areRivals,
   cleanupsMissedByCancelling,
-  hasHalfWayNode,
+  isMidway,
   hasLimit,
   isAtWork,
   isEnding,
@@ -135,6 +136,9 @@ const hasOpenOrders = ({ orders }: RunFacts, nowMs: number): boolean =>
       result === undefined && order !== undefined && nowMs <= order.beginByMs + order.timeoutMs,
   );
 
+const isLimitedRun = ({ records: { identity } }: Contender): boolean =>
+  identity !== undefined && hasLimit(identity.run);
+
 const hasBegunRollout = ({ records: { identity, orders } }: Contender): boolean =>
   identity !== undefined && [...orders.keys()].some((key) => rolloutOfOrder(identity.run, key) !== undefined);
 
@@ -187,7 +191,7 @@ export class RunQueue {
     const place = placeBehind(ahead.at(-1), request);
     const facts = { ...stored, place, hold: undefined };
     const decision = engine(facts);
-    const mayStandAside = decision.isAtApproval === true && !hasHalfWayNode(facts);
+    const mayStandAside = decision.isAtApproval === true && !isMidway(facts);
     return this.#move(state, { ...request, ahead, place, facts, decision, mayStandAside });
   }
 
@@ -294,6 +298,7 @@ export class RunQueue {
     const state = this.#stateOf(rival);
     if (state !== 'going') return isInLine(state) && !isGoing && hasLowerRank(rival, run);
     if (!isGoing) return true;
+    if (!isLimitedRun(run) || !isLimitedRun(rival)) return false;
     const isRolling = hasBegunRollout(rival);
     return isRolling === hasBegunRollout(run) ? hasLowerRank(rival, run) : isRolling;
   }

@@ -74,7 +74,7 @@ export const finalAnswers = (
     });
     if (lasting.only.length === 0 || !sourcesSucceeded) return undefined;
     const problem =
-      omittedValueProblem(lasting, stepByName, node) ?? unknownResult(lasting, stepByName, node);
+      omittedValueProblem(lasting.only, stepByName, node) ?? unknownResult(lasting, stepByName, node);
     return problem === undefined ? failedComparison(lasting, stepByName, node) === undefined : undefined;
   };
 

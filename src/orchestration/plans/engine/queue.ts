@@ -60,11 +60,12 @@ export const wouldQueueBehind = (nodes: ReadonlySet<string> | undefined, other: 
 type Identity = Pick<RunFacts, 'plan' | 'run' | 'scheduleId'>;
 
 const haveConflict = (one: Identity, other: Identity): boolean => {
-  // Without a limit, a plan can still keep a group in service by the order of its steps. But runs that merely overlap may need each other.
-  if (!hasLimit(one.run) || !hasLimit(other.run)) return areSame(nodesOfRun(one.run), nodesOfRun(other.run));
   // Two schedules meet in every window, so a shared monitoring host would let one use up the other's time for ever.
   const areOfTwoSchedules =
     one.scheduleId !== undefined && other.scheduleId !== undefined && one.scheduleId !== other.scheduleId;
+  // Without a limit, a plan can still keep a group in service by the order of its steps. But runs that merely overlap may need each other.
+  if (!areOfTwoSchedules && !(hasLimit(one.run) && hasLimit(other.run)))
+    return areSame(nodesOfRun(one.run), nodesOfRun(other.run));
   const nodesOf = ({ run }: Identity): ReadonlySet<string> =>
     areOfTwoSchedules ? rolloutsOf(run).nodes : nodesOfRun(run);
   const theirs = nodesOf(other);
@@ -75,8 +76,8 @@ const rivalries = new WeakMap<PlanRun, WeakMap<PlanRun, boolean>>();
 
 /**
  * *Rivals* go one at a time. They are queued runs of one plan that:
- * - share a node, if the plan has a limit. Runs of different schedules must roll that node.
- * - have exactly the same nodes, and at least two, if it has none.
+ * - roll a common node, if different schedules have started them.
+ * - otherwise share a node, if the plan has a limit, or have exactly the same nodes, and at least two, if it has none.
  */
 export const areRivals = (one: Identity, other: Identity): boolean => {
   if (one.plan !== other.plan || !isQueued(one.run) || !isQueued(other.run)) return false;
@@ -86,9 +87,14 @@ export const areRivals = (one: Identity, other: Identity): boolean => {
   return answer;
 };
 
-/** Whether the run would leave a node half-way if it ended now. */
-export const hasHalfWayNode = (facts: RunFacts): boolean =>
-  hasLimit(facts.run) && rolledNodes(facts.run, cancelledResult(facts, '')).halfWay.size > 0;
+/**
+ * Whether the run keeps its place at an approval: it would leave a node half-way if it ended now. Without a limit, nothing shows when a
+ * node is back in service, so any order counts.
+ */
+export const isMidway = (facts: RunFacts): boolean =>
+  hasLimit(facts.run)
+    ? rolledNodes(facts.run, cancelledResult(facts, '')).halfWay.size > 0
+    : facts.orders.size > 0;
 
 /** Whether a waiting run has work to finish, such as a repair that sleeps before its next try. An approval outside a loop is no work. */
 export const isAtWork = (facts: RunFacts, nowMs: number): boolean =>

@@ -206,6 +206,10 @@ type Inclusion =
   | { readonly kind: 'unknown'; readonly step: string }
   | { readonly kind: 'out'; readonly condition: Condition };
 
+/** `skipped` also holds for a step that was never meant to run, which the queue does not change. */
+const isAboutFailure = ({ is }: Condition, { isExcluded, withheldBy }: StepState): boolean =>
+  is === 'failed' || (is === 'skipped' && !isExcluded && withheldBy !== 'skip');
+
 const inclusionOf = (
   facts: StateFacts,
   { when }: Step,
@@ -221,7 +225,7 @@ const inclusionOf = (
       continue;
     }
     const votes = tested.map((state) =>
-      condition.is === 'failed' && wasKeptBackByQueue(facts, state)
+      isAboutFailure(condition, state) && wasKeptBackByQueue(facts, state)
         ? 'neither'
         : voteOf(condition, state.step, endOf(state)),
     );

@@ -72,13 +72,13 @@ const needsLostOutput = (use: Comparison | ValuePath, { output }: OrderResult): 
   return (!('text' in use) || use.text.endsWith(streamsOf(output).stdout.trim())) && isStdoutCut(output);
 };
 
-/** Returns an error message if the step uses a value that was dropped from an oversized result, or cut. It must not pass for the real one. */
+/** Returns an error message if one of these values was dropped from an oversized result, or cut. It must not pass for the real one. */
 export const omittedValueProblem = (
-  { only = [], values = [] }: Step,
+  uses: readonly (Comparison | ValuePath)[],
   earlier: EarlierTargets,
   node: string,
 ): string | undefined => {
-  for (const use of [...only, ...values]) {
+  for (const use of uses) {
     const { step, path } = use;
     const [name] = path;
     const result = resultOf(earlier, step, node);

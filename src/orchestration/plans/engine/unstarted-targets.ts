@@ -86,7 +86,7 @@ export const finalStateWithoutOrder = (
   earlier: EarlierTargets,
   node: string,
 ): TargetState | undefined => {
-  const problem = omittedValueProblem(step, earlier, node);
+  const problem = omittedValueProblem(step.only ?? [], earlier, node);
   if (problem !== undefined) return failedState(problem);
 
   // If the target passed its comparisons before the run was resumed, test only those that read a step which has been repeated since.
@@ -96,6 +96,8 @@ export const finalStateWithoutOrder = (
     const reason = words.skippedByComparison(mismatch.comparison, mismatch.actual);
     return { ...unchangedState, reason, isUnselected: true };
   }
+  const valueProblem = omittedValueProblem(step.values ?? [], earlier, node);
+  if (valueProblem !== undefined) return failedState(valueProblem);
   const unknown = unknownResult(stepToTest, earlier, node);
   if (unknown !== undefined) return stateWithUnknownResult(unknown.source, unknown.by, isDryRun);
 

@@ -33,12 +33,19 @@ const neededKinds = (steps: readonly Step[]): ReadonlyMap<WorkKind, ReadonlySet<
   return needed;
 };
 
-/** Why some target would never do its work. Undefined if all targets accept it. */
-export const unfitNodesProblem = (steps: readonly Step[], records: NodeRecords): string | undefined =>
+/** Why some target would never do its work. Undefined if all targets accept it. A step in `skip` may target a sandbox. */
+export const unfitNodesProblem = (
+  steps: readonly Step[],
+  records: NodeRecords,
+  skip: readonly string[] = [],
+): string | undefined =>
   unsignedProblem(steps, records) ??
   settingsProblem(steps, records) ??
   kindsProblem(steps, records) ??
-  sandboxedProblem(steps, records);
+  sandboxedProblem(without(steps, new Set(skip)), records);
+
+const without = (steps: readonly Step[], names: ReadonlySet<string>): readonly Step[] =>
+  steps.filter(({ name }) => !names.has(name));
 
 const nodesWhere = (
   nodes: Iterable<string>,

@@ -49,7 +49,7 @@ export const secondRunMutations: readonly Mutation[] = [
     name: 'asking-run-leaves-its-node',
     rule: 'A run with a half-way node does not stand aside at an approval.',
     file: queue,
-    find: ' && !hasHalfWayNode(facts);',
+    find: ' && !isMidway(facts);',
     replace: ';',
     relays: 'second-runs',
   },
