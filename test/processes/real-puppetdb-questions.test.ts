@@ -1,4 +1,5 @@
 /** The question service against a real PuppetDB. */
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { PuppetDb, QuestionService, readTlsFiles } from '../../src/orchestration/puppetdb/index.ts';
@@ -134,8 +135,19 @@ describe.skipIf(missing !== undefined)("with Debian's PuppetDB", () => {
 
   test('with certname added, a query returns the same rows, and each names its node', async () => {
     const resources = [{ type: 'Member', title: 'same', exported: true, parameters: { port: 80 } }];
-    for (const node of ['twin1', 'twin2'])
-      await partsOfRun(real, node, { facts: { port: 80 }, resources }).all();
+    for (const node of ['twin1', 'twin2']) {
+      await partsOfRun(real, node, {
+        facts: { port: 80 },
+        packages: [['nginx', '1', 'apt']],
+        resources,
+      }).all();
+      await real.command('replace_catalog_inputs&version=1', {
+        certname: node,
+        producer_timestamp: new Date().toISOString(),
+        catalog_uuid: randomUUID(),
+        inputs: [['hiera', 'port']],
+      });
+    }
     for (const query of [
       'nodes[facts_environment] {}',
       'inventory[facts] {}',
@@ -147,6 +159,9 @@ describe.skipIf(missing !== undefined)("with Debian's PuppetDB", () => {
       'catalogs[environment] {}',
       'reports[status] { latest_report? = true }',
       ['from', 'facts', ['extract', 'value', ['=', 'name', 'port']]],
+      'package_inventory[package_name, version] {}',
+      ['from', 'catalog_inputs', ['extract', 'inputs']],
+      ['from', 'catalog_input_contents', ['extract', ['type', 'name']]],
       'edges[relationship] {}',
       'events[status] {}',
     ]) {

@@ -15,6 +15,7 @@ export interface PlayedRun {
   readonly environment?: string;
   readonly noop?: boolean;
   readonly facts?: object;
+  readonly packages?: readonly (readonly [name: string, version: string, provider: string])[];
   readonly resources?: readonly PlayedResource[];
   readonly status?: 'changed' | 'unchanged' | 'failed';
 }
@@ -46,7 +47,10 @@ export const partsOfRun = (
     tags: [resource.type.toLowerCase(), ...tags],
   }));
   const facts = (): Promise<void> =>
-    submit('replace_facts&version=5', { values: { clientnoop: noop, ...run.facts } });
+    submit('replace_facts&version=5', {
+      values: { clientnoop: noop, ...run.facts },
+      package_inventory: run.packages,
+    });
   const catalog = (): Promise<void> =>
     submit('replace_catalog&version=9', { ...ids, job_id: null, version: '1', edges: [], resources });
   const report = (): Promise<void> =>

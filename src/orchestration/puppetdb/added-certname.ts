@@ -11,6 +11,9 @@ const entitiesWithCertname: ReadonlySet<unknown> = new Set([
   'edges',
   'reports',
   'events',
+  'package_inventory',
+  'catalog_inputs',
+  'catalog_input_contents',
 ]);
 
 const isClause = (clause: unknown, ...operators: readonly string[]): clause is readonly unknown[] =>
