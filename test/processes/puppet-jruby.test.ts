@@ -199,6 +199,7 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
       expect(result.templates).toEqual([
         { isRefused: true, warnings: 0 },
         { isRefused: true, warnings: 0 },
+        { isRefused: true, warnings: 0 },
         { isRefused: false, warnings: 1 },
         { isRefused: false, warnings: 1 },
       ]);

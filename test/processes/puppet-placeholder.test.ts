@@ -230,6 +230,8 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       wrapping: "call_function('generate', *value)",
       cache_data: `File.write('${node.path('calls')}', "#{value}\\n", mode: 'a'); 'constant_stored_text'`,
       recorded: `File.write('${node.path('calls')}', "#{value}\\n", mode: 'a'); Digest::MD5.hexdigest(value)`,
+      banner: '"# #{value} id=#{SecureRandom.uuid}"',
+      register: `File.write('${node.path('calls')}', "#{value}\\n", mode: 'a'); 'registered'`,
       private_address: "(@known ||= value) == value ? '10.111.112.113' : '10.221.222.223'",
       memoized:
         "(@known ||= value[1]) == value[1] ? 'constant_cached_text' : call_function('generate', *value)",
@@ -358,9 +360,19 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       'wrapping([$script, $p])',
       `inline_template('<%= scope.function_generate([@script, @p]) %>')`,
       'inline_template(\'<%= Digest; `#{@script} #{scope["p"]}` %>\')',
+      "inline_template('<%= `#{@script} #{@p}` %>')",
+      "inline_template('<%= %x(#{@script} #{@p}) %>')",
+      "inline_template('<%= Puppet::Util::Execution.execute([@script, @p]) %>')",
     ];
     writeScript('echo "registered $1 with web1.dc2.example.org in /etc/ssl/db1/ServerAlive.pem"');
-    for (const expression of [...scripts, 'cache_data($p)', 'call(cache_data, $p)', 'trocla($p)']) {
+    for (const expression of [
+      ...scripts,
+      'cache_data($p)',
+      'call(cache_data, $p)',
+      'trocla($p)',
+      "inline_template('<%= scope.function_trocla([@p]) %>')",
+      `inline_template('<%= scope.call_function("trocla", [@p]) %>')`,
+    ]) {
       const { calls, result } = await callsOf(expression);
       expect([calls.length, result], expression).toEqual([1, expect.stringContaining('"resources"')]);
     }
@@ -402,9 +414,22 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       'Digest::SHA256.hexdigest(@p)',
       'Digest::SHA1.base64digest(@p)',
       'scope.call_function("salted", [@p])',
+      'scope.call_function("sha256", ["salt" + @p])',
+      'scope.function_sha1(["salt" + @p])',
+      'scope.function_sha1([scope.call_function("sha256", ["salt" + @p])])',
       'scope.call_function("generate", [@script, @p])',
     ])
       expect((await compiled(`${own} + " " + ${hash}`)).error, hash).toContain('has computed from');
+  });
+
+  test('a call in a template is not repeated by itself, and its random text is no hash', async () => {
+    writeFunctions();
+    const banner = await callsOf(`inline_template('<%= scope.call_function("banner", [@p]) %>')`, 'host');
+    expect(banner.result).toContain('"resources"');
+    const { calls, result } = await callsOf(
+      `inline_template('<%= scope.call_function("register", [@p]) %> <%= scope.function_generate(["/bin/echo"]) %>')`,
+    );
+    expect([calls.length, result]).toEqual([1, expect.stringContaining('"resources"')]);
   });
 
   test('a function that is repeated gets only reserved addresses', async () => {

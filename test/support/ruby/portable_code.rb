@@ -78,15 +78,28 @@ end
 wrapper = Class.new do
   prepend PuppetX::Futurestore::PlaceholderEffects::Backticks
 
-  def render(source, value)
+  def render(source, value, scope)
     @value = value
     ERB.new(source).result(binding)
   end
 end
-scope = Class.new { define_method(:to_hash) { { 'value' => host } } }.new
+scope = Class.new do
+  define_method(:to_hash) { { 'value' => host } }
+
+  # Puppet loads a legacy function at its first call.
+  def method_missing(name, *arguments)
+    self.class.define_method(name) { |values| Digest::SHA1.hexdigest(values.first) }
+    send(name, *arguments)
+  end
+
+  def respond_to_missing?(*)
+    false
+  end
+end.new
 codes = <<~'ERB'.lines(chomp: true)
   `echo #{@value} | sha256sum`
   `true` + Digest::SHA384.base64digest(@value)
+  `true` + scope.function_sha1(['salt' + @value])
   %x(echo other | sha256sum)
   "`#{Digest::MD5.hexdigest('other')}`"
 ERB
@@ -95,7 +108,7 @@ templates = codes.map do |code|
   checks = PuppetX::Futurestore::PlaceholderComputations.new(Struct.new(:resources).new([]), tokens) { warnings += 1 }
   PuppetX::Futurestore::PlaceholderComputations.define_singleton_method(:of_compilation) { checks }
   source = "<%= Digest && @value %> <%= #{code} %>"
-  result = checks.template('a template', source, scope) { wrapper.new.render(source, host) }
+  result = checks.template('a template', source, scope) { wrapper.new.render(source, host, scope) }
   { isRefused: !checks.source_of(result).nil?, warnings: warnings }
 end
 puts JSON.generate(observed: observed, templates: templates,

@@ -17,12 +17,15 @@ module PuppetX
     #   getvar('motd', $p)             Welcome!                Welcome!            not computed
     #
     # A call with effects is never repeated. Of its new text, what looks like a hash counts as computed. A template with effects is not
-    # repeated either, but it may have fetched a password of its own. So the calls in it are checked, and other such text gets a warning.
+    # repeated either, but it may have fetched a password of its own. So that rule applies only to the calls that it has made,
+    # and other such text gets a warning.
     class PlaceholderComputations
       extend Forwardable
 
       # `tokens`: the placeholders that went in. `place`: the function or the template.
       Source = Struct.new(:tokens, :place)
+      # A call from a template's code. `given`: snapshots of its arguments.
+      Call = Struct.new(:name, :given, :result)
 
       # Shorter text would be found by chance.
       MARK_SIZE = 8
@@ -50,7 +53,7 @@ module PuppetX
           place = "#{receiver.class.name}() at #{file}:#{line}"
           computations.function(place, values) do |given|
             # A function of the legacy API bypasses PlaceholderEffects::Function.
-            PlaceholderEffects.note_function(receiver)
+            PlaceholderEffects.note_function(receiver.class.name)
             super(file, line, receiver, message, [scope, *given])
           end
         end
@@ -64,6 +67,18 @@ module PuppetX
 
           source = string || Puppet::FileSystem.read_preserve_line_endings(file)
           computations.template(string ? 'an inline template' : file, source, scope) { super }
+        end
+      end
+
+      # Prepended to Puppet::Parser::Scope, through which a template calls functions of both APIs.
+      module Scope
+        def call_function(name, arguments, &block)
+          return super if block || !PlaceholderComputations.of_template
+
+          function = compiler.loaders.private_environment_loader&.load(:function, name)
+          return super if function && !PlaceholderComputations.observed?(function, :call)
+
+          PlaceholderComputations.template_function(name, arguments) { super }
         end
       end
 
@@ -93,6 +108,7 @@ module PuppetX
         def install
           Puppet::Pops::PuppetStack.singleton_class.prepend(Stack)
           Puppet::Parser::TemplateWrapper.prepend(Template)
+          Puppet::Parser::Scope.prepend(Scope)
           PlaceholderEffects.install
         end
 
@@ -110,7 +126,14 @@ module PuppetX
 
         # @return [PlaceholderComputations, nil] nil unless the next call comes from the code of a template that is checked
         def of_template
-          current if Thread.current[:futurestore_template]
+          current if Thread.current[:futurestore_calls]
+        end
+
+        # @yieldreturn the function's result
+        def template_function(name, arguments, &call)
+          PlaceholderEffects.note_function(name)
+          template = of_template
+          template ? template.record("#{name}()", Array(arguments), &call) : yield
         end
 
         def observed?(receiver, message)
@@ -136,9 +159,14 @@ module PuppetX
         @repeating
       end
 
-      # As `function`, for a call in a template's code.
-      def inner_call(name, arguments, &call)
-        function("#{name} in #{Thread.current[:futurestore_template]}", arguments, &call)
+      # Makes a call from a template's code, once. Only at the template's end is it known whether the result is needed as evidence.
+      def record(name, arguments, &call)
+        calls = Thread.current[:futurestore_calls]
+        # After the first, a call may get the hash that an earlier one has returned.
+        return within(nil, &call) if calls.empty? && tokens_in(arguments).empty?
+
+        given = arguments.map { |one| @values.snapshot(one) }
+        within(nil, &call).tap { |result| calls << Call.new(name, given, @values.snapshot(result).value) }
       end
 
       # Called just before an effect. One that only the repeated call has, as after a cache miss, is prevented.
@@ -164,14 +192,10 @@ module PuppetX
 
         given = arguments.map { |one| @values.snapshot(one) }
         observe(-> { within(nil) { yield(arguments) } }) do |result, repeatable|
-          added = texts(result).reject { |text| given.any? { |one| one.texts.include?(text) } }
-          next if added.empty?
-
-          known = given.flat_map { |one| one.texts.to_a }
-          runs = new_runs(added, known)
+          runs = added_runs(result, given)
           next if runs.empty?
 
-          runs = repeatable ? new_runs(added, known + repeated { yield(varied(given.map(&:value))) }) : hashes(runs)
+          runs = repeatable ? added_runs(result, given, repeated { yield(varied(given.map(&:value))) }) : hashes(runs)
           mark(runs, Source.new(tokens, place))
         end
       end
@@ -181,16 +205,19 @@ module PuppetX
       def template(place, source, scope, &original)
         source = source.scrub
         code = source.scan(/<%[^#%].*?%>/m).join
-        return yield unless code.match?(COMPUTING)
+        return yield unless code.match?(COMPUTING) || code.match?(PlaceholderEffects::RUBY)
 
         inputs = [source, *Variables.new(scope, code, &:itself).to_hash.values]
         tokens = tokens_in(inputs)
         return yield if tokens.empty? && !code.match?(/scope\s*(?:\[|\.lookupvar)/)
 
-        observe(-> { within(place, &original) }) do |result, repeatable|
+        observe_legacy_calls(scope, code)
+        calls = []
+        observe(-> { within(calls, &original) }) do |result, repeatable|
           if repeatable && !code.match?(PlaceholderEffects::RUBY)
             compare_renderings(result, source, scope, Source.new(tokens, place))
           else
+            check_calls(calls, place)
             check_single_rendering(result, inputs + named_variables(code, scope), place)
           end
         end
@@ -198,13 +225,38 @@ module PuppetX
 
       private
 
-      # @param template [String, nil] the template whose own code the block runs
-      def within(template)
-        outer = Thread.current[:futurestore_template]
-        Thread.current[:futurestore_template] = template
+      # @param calls [Array<Call>, nil] collects the calls, if the block runs a template's own code
+      def within(calls)
+        outer = Thread.current[:futurestore_calls]
+        Thread.current[:futurestore_calls] = calls
         yield
       ensure
-        Thread.current[:futurestore_template] = outer
+        Thread.current[:futurestore_calls] = outer
+      end
+
+      # `scope.function_sha1([…])` passes through no method that all functions share. The scope ends with the compilation.
+      def observe_legacy_calls(scope, code)
+        code.scan(/\.function_(\w+)/).flatten.each do |name|
+          next if EVALUATING.include?(name) || READING.include?(name) || scope.singleton_methods(false).include?(:"function_#{name}")
+
+          scope.define_singleton_method("function_#{name}") do |*arguments, &block|
+            PlaceholderComputations.template_function(name, arguments.first) { super(*arguments, &block) }
+          end
+        end
+      end
+
+      def check_calls(calls, place)
+        calls.each do |call|
+          tokens = tokens_in(call.given.map(&:value))
+          mark(hashes(added_runs(call.result, call.given)), Source.new(tokens, "#{call.name} in #{place}")) if tokens.any?
+        end
+      end
+
+      # @param given [Array<PlaceholderValues::Snapshot>]
+      # @param known [Array<String>] other texts that are not new
+      def added_runs(result, given, known = [])
+        added = texts(result).reject { |text| given.any? { |one| one.texts.include?(text) } }
+        added.empty? ? [] : new_runs(added, given.flat_map { |one| one.texts.to_a } + known)
       end
 
       # The standard digests of its inputs can be recognised without a second rendering.

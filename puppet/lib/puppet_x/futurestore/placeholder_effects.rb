@@ -8,20 +8,13 @@ module PuppetX
       FUNCTIONS = /\A(?:(?:\w+::)*(?:generate|validate_cmd|validate_augeas|cache_data|passgen|ssh_keygen|ssh_autokey|trocla(?:_set)?|vault_lookup)|
                    vault_lookup::lookup|(?:libkv|simpkv)::\w+)\z/x.freeze
       # Ruby code that starts a program, writes a file or uses the network.
-      RUBY = /`|%x\W|\b(?:system|spawn)[\s(]+['"@*]|popen|Open3|(?:File|IO)\.(?:bin)?write|FileUtils|Net::|Socket\.(?:new|open|tcp)/.freeze
+      RUBY = /`|%x\W|\b(?:system|spawn)[\s(]+['"@*]|popen|Open3|Execution\.execute|
+              (?:File|IO)\.(?:bin)?write|FileUtils|Net::|Socket\.(?:new|open|tcp)/x.freeze
 
       # Prepended to Puppet::Pops::Functions::Function.
       module Function
-        def call(scope, *values, &block)
-          template = PlaceholderComputations.of_template
-          if template && !block && PlaceholderComputations.observed?(self, :call)
-            return template.inner_call("#{self.class.name}()", values) do |given|
-              PlaceholderEffects.note_function(self)
-              super(scope, *given)
-            end
-          end
-
-          PlaceholderEffects.note_function(self)
+        def call(*)
+          PlaceholderEffects.note_function(self.class.name)
           super
         end
       end
@@ -51,15 +44,13 @@ module PuppetX
 
         # @yieldreturn the program's output
         def program(command, &run)
-          template = PlaceholderComputations.of_template
-          return template.inner_call('a program', [command]) { program(command, &run) } if template
-
           note
-          yield
+          template = PlaceholderComputations.of_template
+          template ? template.record('a program', [command], &run) : yield
         end
 
-        def note_function(function)
-          note if FUNCTIONS.match?(function.class.name)
+        def note_function(name)
+          note if FUNCTIONS.match?(name)
         end
 
         def note
