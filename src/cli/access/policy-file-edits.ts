@@ -1,6 +1,6 @@
 /** Edits the text of a policy file for `acl upgrade` and `user`, preserving comments. */
 import { isScalar, isSeq } from 'yaml';
-import { editableYaml } from '../../lib/text/index.ts';
+import { editableYaml } from '../command/editable-yaml.ts';
 import { isBindingOf, missingPatterns, roleRules, withRole } from '../../protocol/scopes/index.ts';
 import type { PolicyDocument, Principal, Role } from '../../protocol/scopes/index.ts';
 

@@ -6,7 +6,7 @@ import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { isMap } from 'yaml';
-import { editableYaml } from '../../lib/text/index.ts';
+import { editableYaml } from '../command/editable-yaml.ts';
 import { administratorName, keyProblem } from '../../protocol/scopes/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';

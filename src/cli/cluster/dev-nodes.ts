@@ -4,7 +4,7 @@ import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isSeq } from 'yaml';
 import { readText } from '../daemons/server-files.ts';
-import { editableYaml } from '../../lib/text/index.ts';
+import { editableYaml } from '../command/editable-yaml.ts';
 import { issueAgentCertificate } from './cluster-directory.ts';
 import { adminProfileOf } from './cluster-files.ts';
 import { shellWord } from '../command/output.ts';

@@ -8,7 +8,7 @@
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path';
-import { editableYaml } from '../../lib/text/index.ts';
+import { editableYaml } from '../command/editable-yaml.ts';
 import { loadProfile } from '../../client/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { markerName } from '../daemons/data-marks.ts';

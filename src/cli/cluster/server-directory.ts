@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { editableYaml } from '../../lib/text/index.ts';
+import { editableYaml } from '../command/editable-yaml.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { issueLeaf } from '../../lib/issuing/index.ts';
 import type { Credentials } from '../../lib/issuing/index.ts';

@@ -1,7 +1,7 @@
 /** Adds the console's realm and roles to a policy file, and keeps its comments. */
 import { writeFileSync } from 'node:fs';
 import { isSeq } from 'yaml';
-import { editableYaml } from '../../lib/text/index.ts';
+import { editableYaml } from '../command/editable-yaml.ts';
 import { withConsole, type ConsoleSettings } from '../../console/index.ts';
 import { canonicalJson } from '../../protocol/scopes/index.ts';
 import { readRawPolicyDocument, readText } from '../daemons/server-files.ts';

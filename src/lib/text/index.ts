@@ -12,7 +12,7 @@ export {
   readTokenText,
 } from './text-files.ts';
 export { readTextFile } from './read-text-file.ts';
-export { editableYaml, parseYaml, YamlError, type YamlFile } from './yaml-files.ts';
+export { cleanYaml, parseYaml, YamlError, type YamlFile } from './yaml-files.ts';
 export { amountOfBytes } from './amounts.ts';
 export { escapeForTerminal, withoutColours } from './visible.ts';
 export { commandReboots, shellLineReboots } from './reboot-commands.ts';

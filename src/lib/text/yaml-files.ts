@@ -40,16 +40,13 @@ const fencedText = /^(?<leadingSpace>\s*)```[a-z]*\n(?<body>[^]*)\n```\s*$/i;
  * Repairs YAML that was copied from a page or a chat. Other kinds of spaces become plain ones, and a Markdown fence around the whole
  * text is removed. Line numbers stay the same.
  */
-const cleanYaml = (text: string): string => {
+export const cleanYaml = (text: string): string => {
   const spaced = text.replaceAll(/\p{Zs}/gu, ' ');
   const fenced = fencedText.exec(spaced)?.groups;
   if (fenced === undefined) return spaced;
   const { leadingSpace = '', body = '' } = fenced;
   return `${leadingSpace}\n${body}\n`;
 };
-
-/** For a command that copies or edits a file, and keeps its comments. It accepts whatever `parseYaml` does. Check its `errors`. */
-export const editableYaml = (source: string): Document.Parsed => parseDocument(cleanYaml(source));
 
 /**
  * Called for each value without quotation marks, with the value as YAML reads it and with the text in the file. Returns
