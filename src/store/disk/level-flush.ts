@@ -40,15 +40,23 @@ interface Log {
 
 const recordHeaderBytes = 7;
 
+const startsWithRecord = async (path: string): Promise<boolean> => {
+  const file = await open(path);
+  try {
+    const { buffer } = await file.read(Buffer.alloc(recordHeaderBytes));
+    return buffer.some((byte) => byte !== 0);
+  } finally {
+    await file.close();
+  }
+};
+
 const logsIn = async (directory: string): Promise<readonly Log[]> => {
   const logs: Log[] = [];
   for (const entry of await readdir(directory, { withFileTypes: true })) {
     const { name } = entry;
     if (!entry.isFile() || !/^\d+\.log$/.test(name)) continue;
     try {
-      const file = await open(join(directory, name));
-      const { buffer } = await file.read(Buffer.alloc(recordHeaderBytes)).finally(() => file.close());
-      logs.push({ name, startsWithRecord: buffer.some((byte) => byte !== 0) });
+      logs.push({ name, startsWithRecord: await startsWithRecord(join(directory, name)) });
     } catch (error) {
       if (!hasErrorCode(error, 'ENOENT')) throw error;
     }
