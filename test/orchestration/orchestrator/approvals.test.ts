@@ -168,8 +168,8 @@ test('an answer before the question does not count, even if it guesses its id, a
   );
   await idle();
   const latest = Math.max(...[...cluster.nodes.futures.values()].map(({ revision }) => revision));
-  // This answer, the node's result and the run's place in the queue come before the question.
-  const guess = latest + 4;
+  // This answer and the node's result come before the question.
+  const guess = latest + 3;
   await answer('sso:bob', dba, { question: guess });
   cluster.nodes.behave = () => ({ outcome: 'changed', runs: [] });
   await asked();
