@@ -28,7 +28,7 @@ export const slowFiles: readonly string[] = [
   'orchestration/orchestrator/{approvals,gone-nodes,orchestrator,plan-holds,plan-rights,plan-runs}',
   'orchestration/orchestrator/{plan-turns,plans,published-plans,rerun-waits,schedules,second-runs,turns}',
   'orchestration/orchestrator/{queue-rivals,queue-stops,queue-warnings}',
-  'orchestration/plans/check/{agreement,failure-effects,soundness}',
+  'orchestration/plans/check/{agreement,failure-effects,rare-failures,soundness}',
   'orchestration/plans/drawing/plan-net',
   'orchestration/plans/engine/{rolling,runs}',
   'orchestration/plans/language/{resume-warnings,shell-line,sub-plans}',

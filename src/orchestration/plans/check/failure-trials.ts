@@ -18,6 +18,7 @@ import { reportedNamesOf } from './loop-steps.ts';
 import { Simulation, type Job, type Snapshot } from './simulation.ts';
 import { afterSuccessOf, trialRun, type Timing, type TrialRun } from './trial-runs.ts';
 import type { KnownValues } from './values.ts';
+import { waysToFail } from './ways-to-fail.ts';
 
 /** Only this many steps, from the start of the plan, are tried. */
 const triedStepsMax = 200;
@@ -153,26 +154,6 @@ const failingSetsOf = (
   if (kinds.length > 1 && fewest > 1) sets.push([...mostTolerated(kinds, fewest, laterSteps, openTargetsOf)]);
   return [...new Map([...sets, jobs].map((set) => [keyOf(set), set])).values()];
 };
-
-function* subsetsOf([first, ...rest]: readonly string[]): Generator<readonly string[]> {
-  if (first === undefined) yield [];
-  else for (const subset of subsetsOf(rest)) yield* [subset, [first, ...subset]];
-}
-
-/** The sets of a loop's steps whose failures may fail a node, the likeliest first. */
-function* waysToFail(steps: readonly Step[]): Generator<ReadonlySet<string>> {
-  const namesOf = (some: readonly Step[]): readonly string[] => [
-    ...new Set(some.map(({ name }) => sharedNameOf(name))),
-  ];
-  yield new Set(namesOf(steps));
-  for (const name of namesOf(steps)) yield new Set([name]);
-  // A step with conditions may run only if some probes fail, and others do not.
-  const uncaught = namesOf(steps.filter(({ catchErrors }) => !catchErrors));
-  if (uncaught.length === 0) return;
-  const tested = new Set(steps.flatMap(({ when }) => when.flatMap((condition) => condition.steps)));
-  const probes = namesOf(steps.filter(({ name, catchErrors }) => catchErrors && tested.has(name)));
-  for (const failing of subsetsOf(probes)) yield new Set([...failing, ...uncaught]);
-}
 
 const keyOf = (jobs: readonly Job[]): string =>
   jobs

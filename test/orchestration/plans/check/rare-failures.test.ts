@@ -30,3 +30,47 @@ test('the failure of a loop is described even if it needs one probe to fail, and
   expect(rollout.result?.outcome).toBe('failed');
   expect(effectOf(run, 'web')).toBe('no further node starts; the plan fails');
 });
+
+const probes = Array.from({ length: 8 }, (_, index) => `p${index}`);
+const allOk = probes.map((name) => `${name}.ok`).join(', ');
+const stops = 'no further node starts; the plan fails';
+
+test.each([
+  { needs: 'one more to fail', when: `${allOk}, last.failed`, ofLast: [], effect: stops },
+  {
+    needs: 'them through another probe',
+    when: 'last.ok',
+    ofLast: [`when: [${allOk}, other.failed]`],
+    effect: stops,
+  },
+  {
+    needs: 'another probe to be skipped',
+    when: 'other.ok, last.skipped',
+    ofLast: [`when: [${allOk}]`],
+    effect: stops,
+  },
+  {
+    needs: 'what cannot be',
+    when: `${allOk}, other.ok, last.ok`,
+    ofLast: ['when: other.failed'],
+    effect: undefined,
+  },
+])(
+  'ten probes leave time for the later steps, if a step of the loop needs $needs',
+  ({ when, ofLast, effect }) => {
+    const run = runOf(
+      planText('lockstep: true', loop(), step('smoke', 'lb')),
+      subPlan(
+        ...[...probes, 'other'].map((name) => step(name, '$node', 'catch_errors: true')),
+        step('last', '$node', 'catch_errors: true', ...ofLast),
+        step('update', '$node', `when: [${when}]`),
+      ),
+    );
+    // Each look at the clock counts as work, so that the result does not depend on the machine.
+    let looks = 0;
+    const { steps } = runPreview(run, () => (looks += 1) / 2);
+    const effects = new Map(steps.map(({ name, ifFails }) => [name, ifFails]));
+    expect(effects.get('web')?.replace('smoke is skipped; ', '')).toBe(effect);
+    expect(effects.get('smoke')).toBe('the plan fails');
+  },
+);
