@@ -1,5 +1,6 @@
 /** The errors for a damaged data directory or snapshot file, and for files that cannot be read. */
 import type { FileProblem } from '../../lib/leveldb/index.ts';
+import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError, lostDataAdvice } from '../../protocol/index.ts';
 
 /** Makes the error for damage in one place, as `damaged` and `damagedFile` do. */
@@ -22,6 +23,12 @@ export class DamagedDirectoryError extends FuturestoreError {
 /** `where` is the directory. `what` says what is damaged, for example "log entry 1234 has a wrong checksum". */
 export const damaged = (where: string, what: string, cause?: unknown): FuturestoreError =>
   new DamagedDirectoryError(where, what, cause);
+
+/** For an error from LevelDB's iterators. Returns it unchanged unless it reports damage. */
+export const levelReadError = (where: string, error: unknown): unknown =>
+  codeOf(error) === 'LEVEL_CORRUPTION'
+    ? damaged(where, `LevelDB reports "${errorMessage(error)}"`, error)
+    : error;
 
 /** An error of the operating system is never damage: the operator would discard good data. */
 export const unusableFile = ({ isPermission, message }: FileProblem): FuturestoreError =>

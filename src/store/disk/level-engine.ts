@@ -5,7 +5,7 @@ import { Level } from 'level';
 import { findUnusableFile, withoutSnapshot } from '../../lib/leveldb/index.ts';
 import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { damaged, unusableFile } from './damage.ts';
+import { damaged, levelReadError, unusableFile } from './damage.ts';
 import type { Engine, EngineBatch, View } from './engine.ts';
 import type { KeyRange } from './keyspaces.ts';
 import { LevelCompactor } from './level-compaction.ts';
@@ -217,10 +217,19 @@ export class LevelEngine implements Engine {
   }
 
   async lastKey({ from, below }: KeyRange): Promise<string | undefined> {
-    const [key] = await withoutSnapshot(this.#database, (snapshot) =>
-      this.#database.keys({ gte: from, lt: below, reverse: true, limit: 1, snapshot }),
-    ).all();
+    const [key] = await this.#checked(
+      withoutSnapshot(this.#database, (snapshot) =>
+        this.#database.keys({ gte: from, lt: below, reverse: true, limit: 1, snapshot }),
+      ).all(),
+    );
     return key;
+  }
+
+  /** An iterator can reach rows that no view has read, so it may be the first to find damage. */
+  #checked<Result>(iteration: Promise<Result>): Promise<Result> {
+    return iteration.catch((error: unknown) => {
+      throw levelReadError(this.where, error);
+    });
   }
 
   view(): Promise<View> {
@@ -239,8 +248,8 @@ export class LevelEngine implements Engine {
   }
 
   clear({ from, below }: KeyRange): Promise<void> {
-    return withoutSnapshot(this.#database, (snapshot) =>
-      this.#database.clear({ gte: from, lt: below, snapshot }),
+    return this.#checked(
+      withoutSnapshot(this.#database, (snapshot) => this.#database.clear({ gte: from, lt: below, snapshot })),
     );
   }
 

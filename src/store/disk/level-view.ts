@@ -4,9 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import type { Level } from 'level';
-import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import type { PackedRecords } from '../../protocol/index.ts';
-import { damaged } from './damage.ts';
+import { damaged, levelReadError } from './damage.ts';
 import type { View } from './engine.ts';
 import { rangeOf, wholeRange } from './keyspaces.ts';
 import { LevelCursor } from './level-cursor.ts';
@@ -57,9 +56,7 @@ class IteratorView implements View {
       await this.#cursor.moveTo(rangeOf(prefix));
       yield* packedRows(this.#cursor, prefix.length);
     } catch (error) {
-      throw codeOf(error) === 'LEVEL_CORRUPTION'
-        ? damaged(this.#directory, `LevelDB reports "${errorMessage(error)}"`, error)
-        : error;
+      throw levelReadError(this.#directory, error);
     } finally {
       this.#isReading = false;
     }

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -7,6 +7,7 @@ import { KeyValueStorage } from '../../../src/store/disk/key-value-storage.ts';
 import { LevelEngine } from '../../../src/store/disk/level-engine.ts';
 import type { NativeDatabase } from '../../../src/store/disk/level-flush.ts';
 import { asLogIndex, asTerm } from '../../../src/store/raft/index.ts';
+import { startCompactor } from './compactor.ts';
 import { crash } from './crash.ts';
 import { temporaryDirectory } from './directories.ts';
 import { batch as changes, hardState, identity, point, snapshotParts } from './support.ts';
@@ -186,4 +187,32 @@ test('a compaction finishes although writes keep filling new tables', async () =
   expect(await engine.lastKey({ from: 'z0', below: '\x7f' })).toBeUndefined();
   await engine.close();
   expect(log.match(/Manual compaction at level-0/g)?.length).toBeLessThanOrEqual(3);
+});
+
+test('reports a row of an unknown type as damage, also after a compaction has given it a good checksum', async () => {
+  const directory = temporaryDirectory();
+  const written = await LevelEngine.open(directory);
+  // Two tables that overlap, so that LevelDB rewrites them.
+  for (const keys of [
+    ['a', 'z'],
+    ['a', 'victim', 'z'],
+  ]) {
+    const batch = written.batch();
+    for (const key of keys) batch.put(key, Buffer.from('1'));
+    await batch.write(true);
+    await written.flush();
+  }
+  await written.close();
+  for (const name of readdirSync(directory).filter((one) => one.endsWith('.ldb'))) {
+    const table = readFileSync(join(directory, name));
+    // The type follows the key.
+    if (table.includes('victim')) table.writeUInt8(3, table.indexOf('victim') + 'victim'.length);
+    writeFileSync(join(directory, name), table);
+  }
+  expect(await startCompactor()(directory)).toBe('compacted');
+
+  const engine = await LevelEngine.open(directory);
+  onTestFinished(() => engine.close());
+  await expect(engine.lastKey({ from: 'b', below: 'y' })).rejects.toMatchObject({ code: 'DATA_DAMAGED' });
+  await expect(engine.clear(everything)).rejects.toMatchObject({ code: 'DATA_DAMAGED' });
 });
