@@ -301,10 +301,12 @@ class Trials {
           const baseline = this.#run(earlierFailures, pace, isTimeOver);
           const run = this.#run([...earlierFailures, ...failing.flatMap(failingFor)], pace, isTimeOver);
           if (baseline === undefined || run === undefined) return undefined;
-          const hasFailedIn = (job: Job): boolean =>
-            run.started.has(job.offset) && (!isLoop(step) || run.uncaught.has(job.step.name));
+          const failedInLoop = isLoop(step) ? this.#nodesFailedIn(step, run) : undefined;
           const failedNodes = new Set(
-            failing.filter((job) => failingFor(job).some(hasFailedIn)).map(({ node }) => node),
+            failing
+              .filter((job) => failingFor(job).some(({ offset }) => run.started.has(offset)))
+              .map(({ node }) => node)
+              .filter((node) => failedInLoop?.has(node) ?? true),
           );
           const hasFailed =
             failedNodes.size > 0 && (!canFail || (run.endings.get(step.name) ?? 'failed') === 'failed');
@@ -314,6 +316,15 @@ class Trials {
           trials.push(step.iteration === undefined ? trial : withinIteration(trial, peers));
         }
     return trials;
+  }
+
+  /** A step that fails the node need not have started: a caught failure may have caused it to be skipped. */
+  #nodesFailedIn(loop: Step, { uncaught }: TrialRun): ReadonlySet<string> {
+    return new Set(
+      this.#steps.flatMap(({ name, iteration }) =>
+        iteration?.loop === loop.name && uncaught.has(name) ? [iteration.node] : [],
+      ),
+    );
   }
 
   /** The steps and loops that have started on one of the nodes. */

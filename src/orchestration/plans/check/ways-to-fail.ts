@@ -22,8 +22,8 @@ const probesOf = (step: Step, stepsByName: ReadonlyMap<string, Step>): Probes =>
     names.flatMap((name) => stepsByName.get(name) ?? []);
   // A set's iterator also visits what is added meanwhile.
   for (const { when } of mustRun)
-    for (const { steps, is } of when) {
-      const [only] = steps.length === 1 && is !== 'skipped' ? stepsOf(steps) : [];
+    for (const { steps, is, caught = [] } of when) {
+      const [only] = steps.length === 1 && caught.length === 0 && is !== 'skipped' ? stepsOf(steps) : [];
       if (only === undefined) continue;
       mustFail.set(only, is === 'failed');
       mustRun.add(only);

@@ -1,7 +1,7 @@
 /** Plans for which only an unusual choice of failing nodes or steps shows what a failure does. */
 import { expect, test } from 'vitest';
 import { runPreview } from '../../../../src/orchestration/operations/index.ts';
-import type { PlanRun } from '../../../../src/orchestration/plans/index.ts';
+import type { PlanRun, Step } from '../../../../src/orchestration/plans/index.ts';
 import { loop, planText, Rollout, runOf, step, subPlan } from '../loops/support.ts';
 
 const effectOf = (run: PlanRun, failed: string): string | undefined =>
@@ -27,6 +27,46 @@ test('the failure of a loop is described even if it needs one probe to fail, and
   );
   const rollout = new Rollout(run);
   rollout.finish('web.current@a a', 'web.update@a a');
+  expect(rollout.result?.outcome).toBe('failed');
+  expect(effectOf(run, 'web')).toBe('no further node starts; the plan fails');
+});
+
+type Needs = (first: string, second: string) => Partial<Step>;
+
+test.each<{ cause: string; needs: Needs; failing: string[] }>([
+  {
+    cause: 'a caught failure skips a step',
+    needs: (first) => ({ require: [first], when: [{ steps: [first], is: 'failed' }] }),
+    failing: ['web.first@a a'],
+  },
+  {
+    cause: 'a sub-plan is ok although its only step has failed',
+    needs: (first, second) => ({
+      when: [
+        { steps: [first], is: 'ok' },
+        { steps: [second], is: 'ok', caught: [second] },
+        { steps: [first, second], is: 'failed' },
+      ],
+    }),
+    failing: ['web.second@a a', 'web.update@a a'],
+  },
+])('the failure of a loop is described if it needs that $cause', ({ needs, failing }) => {
+  const { plan, ...rest } = runOf(
+    planText('lockstep: true', loop()),
+    subPlan(
+      step('first', '$node', 'catch_errors: true'),
+      step('second', '$node', 'catch_errors: true'),
+      step('update', '$node'),
+    ),
+  );
+  const steps = plan.steps.map((one) =>
+    one.name.startsWith('web.update@')
+      ? { ...one, ...needs(one.name.replace('update', 'first'), one.name.replace('update', 'second')) }
+      : one,
+  );
+  const run = { ...rest, plan: { ...plan, steps } };
+  const rollout = new Rollout(run);
+  rollout.finish(...failing);
   expect(rollout.result?.outcome).toBe('failed');
   expect(effectOf(run, 'web')).toBe('no further node starts; the plan fails');
 });
