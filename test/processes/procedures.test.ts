@@ -183,10 +183,10 @@ const start = (
   return futurestore('plan', 'run', join(directory, `${name}.yaml`), ...parameters);
 };
 
-const repairAndResume = ({ name }: Procedure, node: string): Promise<CommandResult> => {
+const repairAndResume = (runOrPlan: string, node: string): Promise<CommandResult> => {
   rmSync(site(`broken.${node}`));
   add('calls');
-  return futurestore('plan', 'resume', name);
+  return futurestore('plan', 'resume', runOrPlan);
 };
 
 const expectEnd = (result: CommandResult, code: number, facts: readonly string[]): void => {
@@ -215,7 +215,7 @@ describe.each(procedures)('$name', (procedure) => {
 
   test('is safe and cleans up if a node fails half-way, and a resumed run does only the rest', async () => {
     expectEnd(await start(procedure, ['web2']), 3, halfWay);
-    expectEnd(await repairAndResume(procedure, 'web2'), 0, after);
+    expectEnd(await repairAndResume(procedure.name, 'web2'), 0, after);
     expect(each('updated', updatedNodes(procedure)).toSorted()).toEqual(
       after.filter((fact) => fact.startsWith('updated.') && !halfWay.includes(fact)),
     );
@@ -247,22 +247,29 @@ test('os_patching continues after a tolerated failure, and that machine is unmut
 describe('patroni, resumed with other roles', () => {
   const updated = each('updated', web);
 
+  /** Returns the ID that the command gives for a resume. The plan's name may also fit the failed runs of other tests. */
+  const failHalfWay = async (procedure: Procedure, node: string): Promise<string> => {
+    const result = await start(procedure, [node]);
+    expectEnd(result, 3, procedure.halfWay);
+    return /To resume: futurestore plan resume (\S+)/.exec(result.stdout + result.stderr)?.[1] ?? 'no ID';
+  };
+
   test('after a failover, the former leader is updated too', async ({ skip }) => {
     skip(!isLong, onlyInLongRuns);
-    expectEnd(await start(patroni, ['web2']), 3, patroni.halfWay);
+    const id = await failHalfWay(patroni, 'web2');
     rmSync(site('leader.web3'));
     add('leader.web1');
-    expectEnd(await repairAndResume(patroni, 'web2'), 0, [...updated, 'leader.web2']);
+    expectEnd(await repairAndResume(id, 'web2'), 0, [...updated, 'leader.web2']);
   });
 
   test('if the failed member has become the leader, the run stops before a second one loses its reads', async ({
     skip,
   }) => {
     skip(!isLong, onlyInLongRuns);
-    expectEnd(await start(patroni, ['web2']), 3, patroni.halfWay);
+    const id = await failHalfWay(patroni, 'web2');
     for (const fact of ['leader.web3', 'down.web2']) rmSync(site(fact));
     add('leader.web2');
-    const resumed = await repairAndResume(patroni, 'web2');
+    const resumed = await repairAndResume(id, 'web2');
     expectEnd(resumed, 3, ['leader.web2', 'updated.web1', 'no-reads.web2']);
     expect(resumed.stdout + resumed.stderr).toContain('put it back in service, and start a new run');
     rmSync(site('no-reads.web2'));
@@ -272,9 +279,8 @@ describe('patroni, resumed with other roles', () => {
 
   test('after the old leader has failed, no leader is restarted', async ({ skip }) => {
     skip(!isLong, onlyInLongRuns);
-    const leaderFirst = { ...patroni, before: ['leader.web1'] };
     const halfWay = ['leader.web2', 'updated.web2', 'updated.web3', 'down.web1', 'no-reads.web1'];
-    expectEnd(await start(leaderFirst, ['web1']), 3, halfWay);
-    expectEnd(await repairAndResume(patroni, 'web1'), 0, [...updated, 'leader.web1']);
+    const id = await failHalfWay({ ...patroni, before: ['leader.web1'], halfWay }, 'web1');
+    expectEnd(await repairAndResume(id, 'web1'), 0, [...updated, 'leader.web1']);
   });
 });
