@@ -14,6 +14,7 @@ interface Theme {
   readonly hasSchedule?: boolean;
   readonly hasSecondRuns?: true;
   readonly rebootsInTurns?: true;
+  readonly meanRebootMs?: number;
   /** For each node. */
   readonly meanBootMs?: readonly (number | 'hangs')[];
   /** How long the faults of nodes continue after those of the servers. */
@@ -190,6 +191,14 @@ const slowBoots = (random: Random): Theme => {
   };
 };
 
+/** A machine does not come back from its reboot, and the leader is replaced half-way through `back_within`. */
+const electionDuringReboot = (random: Random): Theme => ({
+  workload: { atMs: startMs, steps: [{ name: 'roll', reboot: { back_within: '100s' }, concurrency: 1 }] },
+  aloneMs: 160_000,
+  meanRebootMs: 100_000_000,
+  nodeFaults: [{ atMs: startMs + random.whole(40_000, 55_000), node: 0, kind: 'elect', forMs: 1000 }],
+});
+
 /** Relays lose their state directories with an order in progress, whose time limit outlasts the simulation. */
 const forgottenOrders = (random: Random): Theme => {
   const work = random.pick([
@@ -301,6 +310,7 @@ const themes = {
   'failing-cleanup-loop': failingCleanupLoop,
   'second-runs': secondRuns,
   'slow-boots': slowBoots,
+  'election-during-reboot': electionDuringReboot,
 } satisfies Record<string, (random: Random) => Theme>;
 
 export type FleetTheme = keyof typeof themes;
@@ -334,7 +344,7 @@ export const withTheme = (drawn: Plan, name: FleetTheme): Plan => {
     wallOffsetMs: 0,
     sessionGraceMs,
     queueEntriesMax: 10_000,
-    meanRebootMs: usualRebootMs,
+    meanRebootMs: theme.meanRebootMs ?? usualRebootMs,
   };
   const fleet: FleetPlan = {
     nodes: theme.meanBootMs?.map((meanBootMs) => ({ ...node, meanBootMs })) ?? nodes.map(() => node),

@@ -88,9 +88,7 @@ export const relayMutations: readonly Mutation[] = [
     file: 'orchestration/plans/engine/decide.ts',
     find: 'leaderSinceMs + Math.min(order.timeoutMs, reconnectMs)',
     replace: 'leaderSinceMs + order.timeoutMs',
-    relays: true,
-    likelySeed: 30,
-    needs: ['elect'],
+    relays: 'election-during-reboot',
   },
   {
     name: 'busy-turn-postpones-timeouts',
