@@ -118,14 +118,22 @@ class History {
     this.sources = sourcesOf(site, input)
       .filter(({ atMs }) => atMs > 0)
       .sort((one, other) => other.atMs - one.atMs);
-    let digest = digestNow;
     for (const [position, source] of this.sources.entries()) {
       this.positions.set(source.name, position);
       if (source.trial !== undefined) this.doubtful[0].push(position);
       else if (source.run !== undefined) this.doubtful[1].push(position);
-      digest = digestAfterReplacing(digest, source.digest, source.previous);
+    }
+    this.#indexDigests(digestNow, ({ previous }) => previous);
+    // A consumer may have missed a key's creation too. Viewers know no previous digests, so the leader must also try what they do.
+    if (input.kind === 'pattern') this.#indexDigests(digestNow, () => absentDigest);
+  }
+
+  #indexDigests(digestNow: number, undone: (source: Source) => number): void {
+    let digest = digestNow;
+    for (const [position, source] of this.sources.entries()) {
+      digest = digestAfterReplacing(digest, source.digest, undone(source));
       if (!this.countByDigest.has(digest)) this.countByDigest.set(digest, position + 1);
-      this.positionByDigest.set(digestAfterReplacing(digestNow, source.digest, source.previous), position);
+      this.positionByDigest.set(digestAfterReplacing(digestNow, source.digest, undone(source)), position);
     }
   }
 

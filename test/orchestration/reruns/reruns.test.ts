@@ -489,6 +489,16 @@ test(
   shortOrLong(120_000, 1_200_000),
 );
 
+test('a key that was created and changed again is the only reason for a rerun, as it is for a viewer', () => {
+  const site = new ModelSite();
+  site.put('shared/steady', {});
+  site.add('web', { reads: ['shared/*'] });
+  site.pass(30);
+  for (const value of [1, 2]) site.put('shared/new', { value });
+  site.pass(60);
+  expect(site.reruns).toEqual(['web: admin published shared/new']);
+});
+
 test('a question that an earlier release has stored gets its filter from the next draft, without a rerun', () => {
   const site = balanced();
   site.add('lb', { collects: ['Member'], filter: "tag == 'shop' " });
