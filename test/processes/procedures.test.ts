@@ -251,7 +251,7 @@ describe('patroni, resumed with other roles', () => {
   const failHalfWay = async (procedure: Procedure, node: string): Promise<string> => {
     const result = await start(procedure, [node]);
     expectEnd(result, 3, procedure.halfWay);
-    return /To resume: futurestore plan resume (\S+)/.exec(result.stdout + result.stderr)?.[1] ?? 'no ID';
+    return /To resume: .* (\d{8}-\d{4}-\w+)/.exec(result.stdout + result.stderr)?.[1] ?? 'no ID';
   };
 
   test('after a failover, the former leader is updated too', async ({ skip }) => {
