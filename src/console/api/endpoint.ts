@@ -125,7 +125,7 @@ const checkStorable = (value: unknown, depth = 0): void => {
 /** Whether the schema is `number` or `optional(number)`. */
 const expectsNumber = (schema: Fields[string] | undefined): boolean => {
   if (schema === undefined) return false;
-  const innerSchema = 'wrapped' in schema ? schema.wrapped : schema;
+  const innerSchema = 'wrapped' in schema ? (schema.wrapped as v.GenericSchema) : schema;
   return innerSchema.type === 'number';
 };
 

@@ -26,7 +26,7 @@ const parametersIn = (place: 'path' | 'query' | 'header', entries: v.ObjectEntri
     name,
     in: place,
     required: !('wrapped' in schema),
-    schema: schemaOf('wrapped' in schema ? schema.wrapped : schema),
+    schema: schemaOf('wrapped' in schema ? (schema.wrapped as v.GenericSchema) : schema),
   }));
 
 const jsonContent = (schema: v.GenericSchema): object => ({
