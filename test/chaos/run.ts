@@ -1,4 +1,5 @@
 /** One run: load and faults, then the healing, then the checks. */
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { checkHistory, problemsOf, writeHistory } from '../history/index.ts';
 import type { History, HistoryFault, Rule, RuleCounts } from '../history/index.ts';
@@ -329,6 +330,8 @@ export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
     }
     if (options.history !== undefined) writeHistory(options.history, history);
     kept = violations.length > 0;
+    // A seed does not repeat the timing, so this is the only evidence.
+    if (kept) writeHistory(join(servers.processes.directory, 'history.jsonl'), history);
     return {
       faults: faults.records,
       skipped,
