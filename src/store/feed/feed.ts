@@ -54,6 +54,9 @@ const subscribedPatternsOf = (
   };
 };
 
+const hasUndecidedKeys = (request: FeedRequest): boolean =>
+  request instanceof Subscription && request.undecidedKeys !== undefined;
+
 /** An admission queues one change for one subscription, and takes 0.1–0.3 µs. This limit keeps an iteration to a few milliseconds. */
 const defaultDeliveriesPerTakeMax = 16_384;
 
@@ -162,6 +165,7 @@ export class Feed {
 
   /**
    * Registers a subscription. The answer is the position at which the subscription starts. Pushes follow until it is cancelled or ended.
+   * Before a subscription resumes, the source must have recorded all expiries that were due when the client asked.
    */
   subscribe({ gateway, connection: connectionId, request, patterns, within, start }: SubscribeRequest): void {
     const connection = this.#connections.findOrMake(gateway, connectionId);
@@ -259,11 +263,12 @@ export class Feed {
     this.#subscriptions.sourceReplaced(source, sameHistory);
   }
 
-  /** Whether the feed has changes for a subscription of the connection, or its end, that were not taken yet. */
+  /** Whether the feed has changes for a subscription of the connection, or its end, that were not taken yet, or has skipped one. */
   behind(gateway: number, connectionId: number): boolean {
     const connection = this.#connections.find(gateway, connectionId);
     // A client that does not know that its subscription has ended would apply a heartbeat to it, and resume after changes that it never got.
     if (connection !== undefined && this.#notices.hasFinal(connection)) return true;
+    if (connection?.requests().some(hasUndecidedKeys) === true) return true;
     const flow = connection?.flow;
     // `flushing` has the subscriptions with queued changes, and `lagging` those that are still catching up.
     return flow !== undefined && flow.flushing.length + flow.lagging.length > 0;

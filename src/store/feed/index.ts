@@ -27,4 +27,5 @@ export type {
   SubscribeRequest,
   Waiting,
 } from './types.ts';
+export { isUndecided } from './shown.ts';
 export { isAhead } from './subscription.ts';

@@ -92,8 +92,8 @@ export interface CatchUpProgress {
   inexactPasses: number;
   /** Whether the client has been notified of a pass in progress, and must therefore be notified when it finishes. */
   hasReportedPass: boolean;
-  /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
-  hasReportedCaughtUp: boolean;
+  /** The keys that were undecided when the subscription gave up waiting for an exact state. The client may never have had them. */
+  owedKeys: readonly string[] | undefined;
   /** The subscription's `texts` and `within`, parsed when they are first needed. */
   patterns: readonly Pattern[] | undefined;
   within: readonly (Pattern | undefined)[] | undefined;
@@ -101,13 +101,13 @@ export interface CatchUpProgress {
   manyKeys: boolean;
 }
 
-const startCatchUp = (base: number, hasReportedCaughtUp: boolean): CatchUpProgress => ({
+const startCatchUp = (base: number): CatchUpProgress => ({
   base,
   pin: undefined,
   exactFrom: 0,
   inexactPasses: 0,
   hasReportedPass: false,
-  hasReportedCaughtUp,
+  owedKeys: undefined,
   patterns: undefined,
   within: undefined,
   manyKeys: false,
@@ -157,7 +157,7 @@ export interface FeedRequest {
  * Invariants: while it lags, all matching changes up to `cursor` have been admitted, and none after it. `pending` has
  * whole revisions in order, and for a lagging subscription none beyond the cursor.
  *
- * Fields that only a busy subscription needs are in separate objects, so an idle one takes 80 bytes.
+ * Fields that only a busy subscription needs are in separate objects, so an idle one takes 96 bytes.
  */
 export class Subscription implements FeedRequest {
   readonly connection: Connection;
@@ -169,6 +169,10 @@ export class Subscription implements FeedRequest {
   /** The progress of catching up. `undefined` if the subscription is live. */
   catchUpProgress: CatchUpProgress | undefined;
   pending: PendingChanges | undefined;
+  /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
+  hasReportedCaughtUp = false;
+  /** The keys whose last change was skipped, because they were undecided (`isUndecided`). Undefined if there is none. */
+  undecidedKeys: Set<string> | undefined;
 
   constructor(connection: Connection, request: number, subscribed: SubscribedPatterns, origin: Origin) {
     this.connection = connection;
@@ -176,7 +180,7 @@ export class Subscription implements FeedRequest {
     const { texts, within } = subscribed;
     this.#patterns = typeof texts === 'string' && within === undefined ? texts : subscribed;
     this.cursor = origin.cursor;
-    this.catchUpProgress = startCatchUp(origin.base, /* hasReportedCaughtUp */ false);
+    this.catchUpProgress = startCatchUp(origin.base);
     this.pending = undefined;
   }
 
@@ -195,6 +199,16 @@ export class Subscription implements FeedRequest {
     this.releasePin();
   }
 
+  /** The client has no exact state until it gets another change of this key. */
+  skipUndecided(key: string): void {
+    (this.undecidedKeys ??= new Set()).add(key);
+  }
+
+  sends(key: string): void {
+    if (this.undecidedKeys?.delete(key) === true && this.undecidedKeys.size === 0)
+      this.undecidedKeys = undefined;
+  }
+
   /** Ends the present pass. The next one continues from the cursor, up to the revision that the source has then. */
   releasePin(): void {
     const progress = this.catchUpProgress;
@@ -206,7 +220,7 @@ export class Subscription implements FeedRequest {
   /** The subscription is no longer live, and reads the changes after its cursor from the store. */
   fallBehind(): void {
     // The client has the initial state, so it needs every deletion.
-    this.catchUpProgress ??= startCatchUp(/* base */ 0, /* hasReportedCaughtUp */ true);
+    this.catchUpProgress ??= startCatchUp(/* base */ 0);
   }
 
   /** Whether the store has forgotten deletions that the subscription still needs. Then it cannot continue without a gap. */

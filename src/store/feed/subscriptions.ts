@@ -200,7 +200,11 @@ export class Subscriptions {
       subscription.pending = undefined;
       assert(admitted !== undefined && admitted.length > 0, 'nothing was admitted that could be flushed');
       const revision = admittedUpTo(subscription, this.#live.revision);
-      const { bytes, exactFrom } = this.#dropExpiredValues(admitted, connection, work, source);
+      const { bytes, replacedAt } = this.#dropExpiredValues(admitted, subscription, work, source);
+      const exactFrom = Math.max(replacedAt, subscription.undecidedKeys === undefined ? 0 : revision + 1);
+      // The first scan reports this, unless it has left keys undecided.
+      const caughtUp = exactFrom <= revision && !subscription.hasReportedCaughtUp;
+      subscription.hasReportedCaughtUp ||= caughtUp;
       // The push and each of its changes cost one unit of the budget.
       work.spend(1 + admitted.length, bytes);
       work.events.push({
@@ -210,8 +214,7 @@ export class Subscriptions {
         subscription: subscription.request,
         changes: admitted,
         revision,
-        // Only the push that completes a subscription's first scan sets this flag.
-        caughtUp: false,
+        caughtUp,
         bytes,
         ...(exactFrom > revision && { catchingUpTo: exactFrom }),
       });
@@ -221,40 +224,46 @@ export class Subscriptions {
 
   /**
    * Removes, in place, the values that have expired since they were admitted. Returns the new size of all changes. A value that has been
-   * replaced is skipped, so the client has no exact state before the revision `exactFrom`.
+   * replaced is skipped, so the client has no exact state before the revision `replacedAt`. An undecided key is skipped too.
    */
   #dropExpiredValues(
     admitted: SharedChange[],
-    connection: Connection,
+    subscription: Subscription,
     work: Work,
     source: FeedSource,
-  ): { readonly bytes: number; readonly exactFrom: number } {
-    let exactFrom = 0;
+  ): { readonly bytes: number; readonly replacedAt: number } {
+    let replacedAt = 0;
     let bytes = 0;
     let admittedBytes = 0;
     let at = 0;
     for (const shared of admitted) {
       admittedBytes += shared.encoded.length;
       const current = this.#withoutExpiredValue(shared, source, work.nowMs);
-      const { change } = current;
-      if (change.kind === 'future' && change.future.revision > change.revision) {
-        exactFrom = Math.max(exactFrom, change.future.revision);
+      if (current === 'undecided') {
+        subscription.skipUndecided(shared.change.key);
         continue;
       }
+      const { change } = current;
+      if (change.kind === 'future' && change.future.revision > change.revision) {
+        replacedAt = Math.max(replacedAt, change.future.revision);
+        continue;
+      }
+      subscription.sends(change.key);
       admitted[at] = current;
       bytes += current.encoded.length;
       at += 1;
     }
     admitted.length = at;
     // The connection's window was charged with the original size.
-    if (bytes !== admittedBytes) this.#scheduler.release(connection, admittedBytes - bytes);
-    return { bytes, exactFrom };
+    if (bytes !== admittedBytes) this.#scheduler.release(subscription.connection, admittedBytes - bytes);
+    return { bytes, replacedAt };
   }
 
-  #withoutExpiredValue(shared: SharedChange, source: FeedSource, nowMs: number): SharedChange {
+  #withoutExpiredValue(shared: SharedChange, source: FeedSource, nowMs: number): SharedChange | 'undecided' {
     const { change } = shared;
     if (change.kind !== 'future') return shared;
     const futureNow = shownAt(change.future, source, nowMs);
+    if (futureNow === 'undecided') return futureNow;
     return futureNow === change.future ? shared : this.#encodings.of(change, futureNow);
   }
 

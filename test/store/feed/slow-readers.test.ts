@@ -106,6 +106,8 @@ describe('a reader that is slower than the writers', () => {
     site.write(op.touch('k/renewed', 60_000), set('k/replaced', 'second', 60_000));
     const renewedUntilMs = site.cluster.nowMs + 60_000;
     site.cluster.later(2000);
+    // This entry shows that no renewal of k/ended is on its way.
+    site.write(set('other', 'later'));
     for (let round = 0; round < 100; round += 1) site.read();
     expect(site.caughtUpWith?.get('k/renewed')).toMatchObject({
       state: 'resolved',
@@ -133,6 +135,45 @@ describe('a reader that is slower than the writers', () => {
     for (const { generation } of site.copy.values()) expect(generation).toBeGreaterThan(40);
     for (let round = 0; round < 100; round += 1) site.read();
     expect(site.exactStates).toBeGreaterThan(0);
+  });
+
+  // Promise: subscriptions-without-gaps
+  test('gets caught_up although each pass meets a value whose expiry is not in the log yet', () => {
+    const site = new Site();
+    // A round takes 10 ms, so one value of each round ends during each of the next twenty.
+    const publish = (round: number): void => {
+      for (let at = 0; at < 20; at += 1) site.write(set(`k/${round}-${at}`, '', 10 * at + 5));
+      site.cluster.later(10);
+    };
+    publish(-1);
+    publish(0);
+    site.subscribe();
+    for (let round = 1; round <= 40; round += 1) {
+      site.read();
+      publish(round);
+    }
+    expect(site.exactStates).toBe(0);
+    expect(site.caughtUpWith).toBeDefined();
+  });
+
+  // Promise: consistent-expiry
+  test('gets no caught_up without a key whose renewal is still on its way', () => {
+    const site = new Site();
+    site.write(set('k/late', 'first', 1000));
+    for (const key of keys.slice(0, 40)) site.write(set(key, 'first'));
+    const entryTimeMs = site.cluster.nowMs;
+    site.subscribe();
+    const round = (): void => {
+      site.cluster.nowMs = entryTimeMs + 2000;
+      site.read();
+      site.cluster.nowMs = entryTimeMs;
+      for (const key of keys.slice(0, 40)) site.write(set(key, `after ${site.cluster.index}`));
+    };
+    for (let count = 0; count < 50; count += 1) round();
+    expect(site.caughtUpWith).toBeUndefined();
+    site.write(op.touch('k/late', 60_000));
+    for (let count = 0; count < 50; count += 1) round();
+    expect(site.caughtUpWith?.get('k/late')?.state).toBe('resolved');
   });
 
   test.each([0, 100])(

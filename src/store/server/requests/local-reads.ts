@@ -3,9 +3,9 @@
  * once if it may be stale. Awaits and subscriptions are passed on to the feed.
  */
 import assert from 'node:assert/strict';
-import { isAhead, type Feed } from '../../feed/index.ts';
+import { isAhead, isUndecided, type Feed } from '../../feed/index.ts';
 import { limits } from '../../../protocol/index.ts';
-import type { AnswerBody, ClusterStatus, RequestOf, RequestWith } from '../../../protocol/index.ts';
+import type { AnswerBody, ClusterStatus, Future, RequestOf, RequestWith } from '../../../protocol/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Store } from '../../state/index.ts';
 import type { Environment } from '../environment.ts';
@@ -17,6 +17,7 @@ import { connectionNumber } from './connection-numbers.ts';
 import { DueReads } from './due-reads.ts';
 import type { InFlight, Requests } from './in-flight.ts';
 import type { MemberRequests } from './member-requests.ts';
+import type { Reads } from './reads.ts';
 import { withoutDoubtfulValues } from './unknown-time.ts';
 
 type GatewayRequestOf<Kind extends GatewayRequest['kind']> = Extract<GatewayRequest, { readonly kind: Kind }>;
@@ -28,6 +29,7 @@ export interface LocalReadsOptions {
   readonly environment: Environment;
   readonly store: () => Store;
   readonly feed: Feed;
+  readonly reads: Reads;
   readonly access: AccessRequests;
   /** Also false until a restored cluster's first entry, which may move the ends of TTLs. */
   readonly knowsClusterTime: () => boolean;
@@ -82,8 +84,11 @@ export class LocalReads {
     switch (request.kind) {
       case 'get': {
         const future = store.get(request.key);
+        const nowMs = this.#timeOf(inFlight, clusterMs);
         // Hide a value whose TTL has passed, even if its expiry is not in the log yet.
-        const fresh = future && store.fresh(future, clusterMs);
+        const fresh = future && store.fresh(future, nowMs);
+        if (!request.stale && fresh && this.#hasUndecidedKey([fresh], nowMs))
+          return this.#postpone(inFlight, nowMs);
         this.#answerRead(inFlight, {
           kind: 'got',
           revision: store.revision,
@@ -103,6 +108,9 @@ export class LocalReads {
       }
       case 'subscribe': {
         const { connection, request: requestId, patterns, within, start } = request;
+        // The position may be past a key that was skipped as undecided. The client has no exact state without that key's next change.
+        if (start.kind === 'after' && store.hasDueFutures(inFlight.readAtMs ?? clusterMs))
+          return this.#postpone(inFlight, clusterMs);
         // This server's state is confirmed to be current, so no client should have seen a later revision.
         if (start.kind === 'after' && isAhead(start.position, store))
           this.#options.onOtherHistory?.(
@@ -157,6 +165,7 @@ export class LocalReads {
     assert(parsed.ok, `a gateway let the pattern ${patternText} pass`);
     const bytesMax = limits.listPageBytesMax;
     const parsedWithin = within === undefined ? undefined : parsePattern(within);
+    const nowMs = this.#timeOf(inFlight, clusterMs);
     const { resumeAfter, futures, next } = store.list({
       pattern: parsed.pattern,
       within: parsedWithin?.ok === true ? parsedWithin.pattern : undefined,
@@ -164,13 +173,30 @@ export class LocalReads {
       limit,
       values,
       bytesMax,
-      nowMs: clusterMs,
+      nowMs,
     });
+    if (!request.stale && this.#hasUndecidedKey(futures, nowMs)) return this.#postpone(inFlight, nowMs);
     // `resumeAfter` is set if the search reached its work limit without a match. It then continues after other reads.
     inFlight.resumeAfter = resumeAfter;
     if (resumeAfter !== undefined) return this.add(inFlight);
     const withLossTimes = futures.map((future) => store.withProducerLossTimes(future));
     this.#answerRead(inFlight, { kind: 'listed', revision: store.revision, futures: withLossTimes, next });
+  }
+
+  /** A postponed read keeps its time. Otherwise a list would wait for as long as one key expires after the other. */
+  #timeOf({ readAtMs }: InFlight, clusterMs: number): number {
+    return readAtMs === undefined ? clusterMs : Math.max(readAtMs, this.#options.store().timeMs);
+  }
+
+  #hasUndecidedKey(futures: readonly Future[], nowMs: number): boolean {
+    const store = this.#options.store();
+    return futures.some(({ key, state }) => state === 'expired' && isUndecided(key, store, nowMs));
+  }
+
+  /** Repeats the read after the next entry, which may be the renewal or expiry that it waits for. */
+  #postpone(inFlight: InFlight, nowMs: number): void {
+    inFlight.readAtMs ??= nowMs;
+    this.#options.reads.postpone(inFlight);
   }
 
   #answerRead(inFlight: InFlight, body: Extract<AnswerBody, { readonly kind: 'got' | 'listed' }>): void {

@@ -13,6 +13,7 @@ export class Reads {
   /** Reads with a confirmed index that is not applied here yet, in the order of confirmation. */
   #confirmed: { readonly index: LogIndex; readonly requests: readonly InFlight[] }[] = [];
   #lastToken = 0;
+  #appliedIndex: LogIndex = 0;
   /** Raft has dropped the last request for an index. The next one waits for a tick or a new leader. */
   #isPaused = false;
 
@@ -47,6 +48,11 @@ export class Reads {
     this.#isPaused = true;
   }
 
+  /** Keeps a read that was released until another entry is applied. */
+  postpone(request: InFlight): void {
+    this.#confirmed.push({ index: this.#appliedIndex + 1, requests: [request] });
+  }
+
   /** Called at each tick and for each new leader, so that dropped reads are tried again. */
   unpause(): void {
     this.#isPaused = false;
@@ -54,6 +60,7 @@ export class Reads {
 
   /** Removes and returns the reads that may be answered from a state that has applied `index`. */
   release(index: LogIndex): readonly InFlight[] {
+    this.#appliedIndex = index;
     if (this.#confirmed.length === 0) return [];
     const released: InFlight[] = [];
     // One pass keeps the batches that must still wait, and moves the reads of all others to `released`.

@@ -1,0 +1,128 @@
+/** A value is renewed in time, but the server that a reader asks applies the renewal only after the old TTL has ended. */
+import assert from 'node:assert/strict';
+import { describe, expect, test } from 'vitest';
+import type { Future, Operation } from '../../../src/protocol/index.ts';
+import { resolveOperation, ServerCluster, type Agent, type AgentRequest } from './support/server-cluster.ts';
+
+const ttlMs = 300;
+const publication = resolveOperation('k', 'first', { ttlMs });
+const renewals: Record<string, Operation> = {
+  touched: { kind: 'touch', key: 'k', preconditions: {}, ttlMs: 60_000 },
+  replaced: resolveOperation('k', 'second', { supersede: true }),
+};
+const subscription: AgentRequest = { kind: 'subscribe', patterns: ['*'], start: { kind: 'present_state' } };
+
+const setUp = async (): Promise<{ cluster: ServerCluster; writer: Agent; readers: Agent[] }> => {
+  const cluster = await ServerCluster.start({ servers: 3 });
+  const writer = await cluster.node(cluster.leader as number, 'web1');
+  return { cluster, writer, readers: cluster.ids.map((id) => cluster.agent(id)) };
+};
+
+const futuresOf = ({ changes }: Agent['pushes'][number]): Future[] =>
+  changes.flatMap(({ change }) => (change.kind === 'future' ? change.future : []));
+
+const statesPushedTo = ({ pushes }: Agent): string[] => pushes.flatMap(futuresOf).map(({ state }) => state);
+
+// Promise: consistent-expiry
+describe.each(Object.entries(renewals))('a value that is %s in time', (_, renewal) => {
+  test('does not expire for a subscriber, although it is committed after its TTL', async () => {
+    const { cluster, writer, readers } = await setUp();
+    for (const reader of readers) await cluster.answer(reader, reader.send(subscription));
+    cluster.network.delayMs = 200;
+    writer.write([publication]);
+    await cluster.time.run(ttlMs - 100);
+    expect(await cluster.answer(writer, writer.write([renewal]))).toMatchObject({ kind: 'written' });
+    await cluster.time.run(2000);
+    for (const reader of readers) {
+      expect(statesPushedTo(reader)).toEqual(['resolved']);
+      const exact = reader.pushes.filter(({ catchingUpTo }) => catchingUpTo === undefined);
+      expect(exact.map((push) => futuresOf(push).length)).toEqual([0, 1]);
+    }
+  });
+
+  /** Asks each server after the TTL has ended, while the renewal is on its way to the disks. */
+  const askedMeanwhile = async (request: AgentRequest): Promise<Agent[]> => {
+    const { cluster, writer, readers } = await setUp();
+    await cluster.answer(writer, writer.write([publication]));
+    for (const id of cluster.ids) cluster.slowDisk(id, () => 2 * ttlMs);
+    await cluster.time.run(ttlMs - 100);
+    const renewing = writer.write([renewal]);
+    await cluster.time.run(200);
+    expect(writer.answer(renewing)).toBeUndefined();
+    for (const reader of readers) reader.send(request);
+    expect(await cluster.answer(writer, renewing)).toMatchObject({ kind: 'written' });
+    await cluster.time.run(3000);
+    return readers;
+  };
+
+  test('does not expire for a get', async () => {
+    for (const reader of await askedMeanwhile({ kind: 'get', key: 'k', stale: false }))
+      expect(reader.answer(1)).toMatchObject({ future: { state: 'resolved' } });
+  });
+
+  test.each([true, false])('does not expire for a list with values %s', async (values) => {
+    for (const reader of await askedMeanwhile({ kind: 'list', pattern: '*', after: '', limit: 10, values }))
+      expect(reader.answer(1)).toMatchObject({ futures: [{ state: 'resolved' }] });
+  });
+
+  test('is in the first state of a new subscriber', async () => {
+    for (const reader of await askedMeanwhile(subscription)) {
+      expect(statesPushedTo(reader)).toEqual(['resolved']);
+      expect(reader.pushes.filter(({ caughtUp }) => caughtUp).map(futuresOf)).toMatchObject([[{ key: 'k' }]]);
+    }
+  });
+});
+
+// Promise: subscriptions-without-gaps
+test('a subscriber that resumes after a skipped value has no exact state before its expiry', async () => {
+  const { cluster, writer, readers } = await setUp();
+  await cluster.answer(writer, writer.write([publication, resolveOperation('other', '')]));
+  const [first, second] = readers as [Agent, Agent];
+  for (const id of cluster.ids) cluster.slowDisk(id, () => 2 * ttlMs);
+  await cluster.time.run(ttlMs + 50);
+  const subscribed = await cluster.answer(first, first.send(subscription));
+  assert(subscribed.kind === 'subscribed');
+  await cluster.time.run(50);
+  expect(first.pushes.flatMap(futuresOf)).toMatchObject([{ key: 'other' }]);
+  const position = { ...subscribed.position, revision: first.pushes.at(-1)?.revision ?? 0 };
+  second.send({ kind: 'subscribe', patterns: ['*'], start: { kind: 'after', position } });
+  await cluster.time.run(3000);
+  expect(second.pushes.filter(({ caughtUp }) => caughtUp).map(futuresOf)).toMatchObject([
+    [{ state: 'expired' }],
+  ]);
+});
+
+// Promise: no-expired-values
+describe('while values expire every millisecond', () => {
+  const askedMeanwhile = async (request: AgentRequest): Promise<Agent[]> => {
+    const { cluster, writer, readers } = await setUp();
+    const operations = Array.from({ length: 900 }, (_, at) =>
+      resolveOperation(`k${at}`, '', { ttlMs: 200 + at }),
+    );
+    for (let at = 0; at < operations.length; at += 100) writer.write(operations.slice(at, at + 100));
+    await cluster.time.run(300);
+    cluster.network.delayMs = 10;
+    for (const reader of readers) reader.send(request);
+    await cluster.time.run(300);
+    return readers;
+  };
+
+  test('a list does not wait for the last of them', async () => {
+    const request = { kind: 'list', pattern: '*', after: '', limit: 1000, values: true } as const;
+    for (const reader of await askedMeanwhile(request)) {
+      const answer = reader.answer(1);
+      const states = new Map(
+        answer?.kind === 'listed' ? answer.futures.map(({ key, state }) => [key, state]) : [],
+      );
+      expect([states.size, states.get('k90'), states.get('k899')]).toEqual([900, 'expired', 'resolved']);
+    }
+  });
+
+  test('a new subscriber does not wait for the last of them', async () => {
+    for (const { pushes } of await askedMeanwhile(subscription)) {
+      expect(pushes.filter(({ caughtUp }) => caughtUp)).toHaveLength(1);
+      const firstState = pushes.slice(0, pushes.findIndex(({ caughtUp }) => caughtUp) + 1);
+      expect(new Set(firstState.flatMap(futuresOf).map(({ key }) => key)).size).toBe(900);
+    }
+  });
+});
