@@ -1,7 +1,7 @@
 /** A subscriber of the real store whose connection takes less than the writers produce. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Future, Operation } from '../../../src/protocol/index.ts';
+import type { Change, Future, Operation } from '../../../src/protocol/index.ts';
 import { Feed } from '../../../src/store/feed/index.ts';
 import { ClusterOfOne, command, op } from '../state/support/cluster-of-one.ts';
 
@@ -25,7 +25,14 @@ class Site {
   }
 
   write(...operations: Operation[]): void {
-    const { changes } = this.cluster.apply(command(this.cluster.nextWrite(operations)));
+    this.#changed(this.cluster.apply(command(this.cluster.nextWrite(operations))).changes);
+  }
+
+  expire(): void {
+    this.#changed(this.cluster.sweep());
+  }
+
+  #changed(changes: readonly Change[]): void {
     for (const { key, revision, kind } of changes)
       this.#changes.push({ key, revision, isDeleted: kind === 'deleted' });
     this.#feed.changed(changes, this.cluster.nowMs);
@@ -142,13 +149,14 @@ describe('a reader that is slower than the writers', () => {
     const site = new Site();
     // A round takes 10 ms, so one value of each round ends during each of the next twenty.
     const publish = (round: number): void => {
+      site.expire();
       for (let at = 0; at < 20; at += 1) site.write(set(`k/${round}-${at}`, '', 10 * at + 5));
       site.cluster.later(10);
     };
     publish(-1);
     publish(0);
     site.subscribe();
-    for (let round = 1; round <= 40; round += 1) {
+    for (let round = 1; round <= 300 && site.caughtUpWith === undefined; round += 1) {
       site.read();
       publish(round);
     }

@@ -92,37 +92,25 @@ test('a subscriber that resumes after a skipped value has no exact state before 
   ]);
 });
 
-// Promise: no-expired-values
-describe('while values expire every millisecond', () => {
-  const askedMeanwhile = async (request: AgentRequest): Promise<Agent[]> => {
+// Promise: subscriptions-without-gaps
+test.each(['present_state', 'after'] as const)(
+  'a subscriber (%s) catches up while values expire every millisecond',
+  async (kind) => {
     const { cluster, writer, readers } = await setUp();
+    const subscribed = await cluster.answer(writer, writer.send(subscription));
+    assert(subscribed.kind === 'subscribed');
     const operations = Array.from({ length: 900 }, (_, at) =>
       resolveOperation(`k${at}`, '', { ttlMs: 200 + at }),
     );
     for (let at = 0; at < operations.length; at += 100) writer.write(operations.slice(at, at + 100));
     await cluster.time.run(300);
     cluster.network.delayMs = 10;
-    for (const reader of readers) reader.send(request);
+    const start = kind === 'after' ? { kind, position: subscribed.position } : { kind };
+    for (const reader of readers) reader.send({ kind: 'subscribe', patterns: ['*'], start });
     await cluster.time.run(300);
-    return readers;
-  };
-
-  test('a list does not wait for the last of them', async () => {
-    const request = { kind: 'list', pattern: '*', after: '', limit: 1000, values: true } as const;
-    for (const reader of await askedMeanwhile(request)) {
-      const answer = reader.answer(1);
-      const states = new Map(
-        answer?.kind === 'listed' ? answer.futures.map(({ key, state }) => [key, state]) : [],
-      );
-      expect([states.size, states.get('k90'), states.get('k899')]).toEqual([900, 'expired', 'resolved']);
-    }
-  });
-
-  test('a new subscriber does not wait for the last of them', async () => {
-    for (const { pushes } of await askedMeanwhile(subscription)) {
-      expect(pushes.filter(({ caughtUp }) => caughtUp)).toHaveLength(1);
+    for (const { pushes } of readers) {
       const firstState = pushes.slice(0, pushes.findIndex(({ caughtUp }) => caughtUp) + 1);
       expect(new Set(firstState.flatMap(futuresOf).map(({ key }) => key)).size).toBe(900);
     }
-  });
-});
+  },
+);

@@ -84,11 +84,10 @@ export class LocalReads {
     switch (request.kind) {
       case 'get': {
         const future = store.get(request.key);
-        const nowMs = this.#timeOf(inFlight, clusterMs);
         // Hide a value whose TTL has passed, even if its expiry is not in the log yet.
-        const fresh = future && store.fresh(future, nowMs);
-        if (!request.stale && fresh && this.#hasUndecidedKey([fresh], nowMs))
-          return this.#postpone(inFlight, nowMs);
+        const fresh = future && store.fresh(future, clusterMs);
+        if (!request.stale && fresh && this.#hasUndecidedKey([fresh], clusterMs))
+          return this.#options.reads.postpone(inFlight);
         this.#answerRead(inFlight, {
           kind: 'got',
           revision: store.revision,
@@ -109,8 +108,8 @@ export class LocalReads {
       case 'subscribe': {
         const { connection, request: requestId, patterns, within, start } = request;
         // The position may be past a key that was skipped as undecided. The client has no exact state without that key's next change.
-        if (start.kind === 'after' && store.hasDueFutures(inFlight.readAtMs ?? clusterMs))
-          return this.#postpone(inFlight, clusterMs);
+        if (start.kind === 'after' && store.hasDueFutures((inFlight.resumesAtMs ??= clusterMs)))
+          return this.#options.reads.postpone(inFlight);
         // This server's state is confirmed to be current, so no client should have seen a later revision.
         if (start.kind === 'after' && isAhead(start.position, store))
           this.#options.onOtherHistory?.(
@@ -165,7 +164,6 @@ export class LocalReads {
     assert(parsed.ok, `a gateway let the pattern ${patternText} pass`);
     const bytesMax = limits.listPageBytesMax;
     const parsedWithin = within === undefined ? undefined : parsePattern(within);
-    const nowMs = this.#timeOf(inFlight, clusterMs);
     const { resumeAfter, futures, next } = store.list({
       pattern: parsed.pattern,
       within: parsedWithin?.ok === true ? parsedWithin.pattern : undefined,
@@ -173,9 +171,10 @@ export class LocalReads {
       limit,
       values,
       bytesMax,
-      nowMs,
+      nowMs: clusterMs,
     });
-    if (!request.stale && this.#hasUndecidedKey(futures, nowMs)) return this.#postpone(inFlight, nowMs);
+    if (!request.stale && this.#hasUndecidedKey(futures, clusterMs))
+      return this.#options.reads.postpone(inFlight);
     // `resumeAfter` is set if the search reached its work limit without a match. It then continues after other reads.
     inFlight.resumeAfter = resumeAfter;
     if (resumeAfter !== undefined) return this.add(inFlight);
@@ -183,20 +182,10 @@ export class LocalReads {
     this.#answerRead(inFlight, { kind: 'listed', revision: store.revision, futures: withLossTimes, next });
   }
 
-  /** A postponed read keeps its time. Otherwise a list would wait for as long as one key expires after the other. */
-  #timeOf({ readAtMs }: InFlight, clusterMs: number): number {
-    return readAtMs === undefined ? clusterMs : Math.max(readAtMs, this.#options.store().timeMs);
-  }
-
-  #hasUndecidedKey(futures: readonly Future[], nowMs: number): boolean {
+  /** If so, the read is repeated after the next entry, which may be that key's renewal or expiry. */
+  #hasUndecidedKey(futures: readonly Future[], clusterMs: number): boolean {
     const store = this.#options.store();
-    return futures.some(({ key, state }) => state === 'expired' && isUndecided(key, store, nowMs));
-  }
-
-  /** Repeats the read after the next entry, which may be the renewal or expiry that it waits for. */
-  #postpone(inFlight: InFlight, nowMs: number): void {
-    inFlight.readAtMs ??= nowMs;
-    this.#options.reads.postpone(inFlight);
+    return futures.some(({ key, state }) => state === 'expired' && isUndecided(key, store, clusterMs));
   }
 
   #answerRead(inFlight: InFlight, body: Extract<AnswerBody, { readonly kind: 'got' | 'listed' }>): void {
