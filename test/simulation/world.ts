@@ -3,7 +3,12 @@ import { membersOf } from '../../src/store/raft/index.ts';
 import type { SnapshotReadPart } from '../../src/protocol/index.ts';
 import { compilePolicies } from '../../src/protocol/scopes/index.ts';
 import type { PeerBatch, PeerRefusal } from '../../src/store/peers/index.ts';
-import type { GatewayEvent, MemberDescription, ServerObserver } from '../../src/store/server/index.ts';
+import type {
+  GatewayEvent,
+  MemberDescription,
+  Server,
+  ServerObserver,
+} from '../../src/store/server/index.ts';
 import type { Storage, WriteBatch } from '../../src/store/disk/index.ts';
 import { checkHistory, problemsOf } from '../history/index.ts';
 import type { HistoryRecord, Rule, RuleCounts, Tolerances } from '../history/index.ts';
@@ -168,7 +173,7 @@ export class World {
       fail,
       observe: (machine) => this.#observe(machine),
       wrapStorage: (machine, storage) => this.#watched(machine, storage),
-      judgeAnswers: (machine, server, life) => this.#judgeAnswers(machine, server.inspect().clusterMs, life),
+      judgeAnswers: (machine, server, life) => this.#judgeAnswers(machine, server, life),
       letIn: (machine, peer) => this.#letIn(machine, peer),
       started: (machine, { life, server }) => {
         this.#machineOf.set(life, machine);
@@ -493,7 +498,7 @@ export class World {
       this.judge(() => access.kept({ ...told, to: { realm: agentRealm, name: nameOf(agent) } }));
   }
 
-  #judgeAnswers(machine: Machine, clusterMs: () => number, life: Life): AnswerJudge {
+  #judgeAnswers(machine: Machine, server: Server, life: Life): AnswerJudge {
     const name = `server ${machine.id}`;
     const { ambushes } = this.faults;
     this.#told.set(life, { server: name, toldRevision: 0 });
@@ -501,7 +506,8 @@ export class World {
       name,
       state: this.state,
       answers: this.#answers,
-      clusterMs,
+      clusterMs: server.inspect().clusterMs,
+      revision: () => server.inspect().store.revision,
     });
     return {
       asked: (requests) => {

@@ -30,6 +30,8 @@ export interface ServingChecksOptions {
   readonly answers: Map<string, string>;
   /** The server's present estimate of cluster time. */
   readonly clusterMs: () => number;
+  /** The revision that the server has applied. */
+  readonly revision: () => number;
 }
 
 /** The checks of one process of a server. */
@@ -38,6 +40,7 @@ export class ServingChecks {
   readonly #state: StateChecks;
   readonly #answers: Map<string, string>;
   readonly #clusterMs: () => number;
+  readonly #revision: () => number;
   readonly #member: number;
   readonly #open = new Map<number, Map<number, Asked>>();
   /** The open session of each connection. */
@@ -47,12 +50,13 @@ export class ServingChecks {
   /** The server's estimate of cluster time before its present turn. Values that had expired by then must not be shown. */
   #thenMs = 0;
 
-  constructor({ name, state, answers, clusterMs }: ServingChecksOptions) {
+  constructor({ name, state, answers, clusterMs, revision }: ServingChecksOptions) {
     this.#name = name;
     this.#member = Number(name.slice('server '.length));
     this.#state = state;
     this.#answers = answers;
     this.#clusterMs = clusterMs;
+    this.#revision = revision;
   }
 
   asked(requests: readonly GatewayRequest[]): void {
@@ -97,7 +101,9 @@ export class ServingChecks {
     for (const event of events) {
       if (event.kind === 'push') {
         for (const { change } of event.changes) {
-          if (change.kind === 'future') this.#checkFresh('a push', change.future);
+          if (change.kind !== 'future') continue;
+          this.#checkFresh('a push', change.future);
+          this.#checkExpired('a push', change.future);
         }
       }
       if (event.kind === 'progress' && event.revision > this.#state.revision)
@@ -129,6 +135,9 @@ export class ServingChecks {
           `${what} as of revision ${body.revision}, but revision ${revision} existed when the request came`,
         );
       }
+      const futures = body.kind === 'listed' ? body.futures : [body.future];
+      if (!mayBeStale)
+        for (const future of futures) if (future) this.#checkExpired(`a ${request.kind}`, future);
     }
     if (body.kind === 'got' && body.future !== undefined) this.#checkFresh('a get', body.future);
     if (body.kind === 'awaited') for (const future of body.futures) this.#checkFresh('an await', future);
@@ -143,6 +152,15 @@ export class ServingChecks {
     if (before !== answer)
       violated('same answer', `write ${write} was answered "${before}", and then "${answer}"`);
     this.#answers.set(write, answer);
+  }
+
+  #checkExpired(what: string, { key, state }: Future): void {
+    if (state !== 'expired') return;
+    this.#state.shownExpired(key, {
+      what: `${what} of ${this.#name}`,
+      revision: this.#revision(),
+      nowMs: this.#clusterMs(),
+    });
   }
 
   /** A value that has expired by the server's own estimate must not be shown, even if it has not been swept yet. */

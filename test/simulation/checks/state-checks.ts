@@ -10,6 +10,7 @@ import { AccessChecks } from './access-checks.ts';
 import { ApprovalChecks } from './approval-checks.ts';
 import { EventChecks } from './event-checks.ts';
 import { PlanChecks } from './plan-checks.ts';
+import { RenewalChecks, type ShownExpiry } from './renewal-checks.ts';
 import { RequestChecks } from './request-checks.ts';
 import { changesOfCommands, QuotaChecks } from './quota-checks.ts';
 import { SessionChecks } from './session-checks.ts';
@@ -74,6 +75,7 @@ export class StateChecks {
   readonly #approvals = new ApprovalChecks();
   readonly #events = new EventChecks();
   readonly #requests = new RequestChecks();
+  readonly #renewals = new RenewalChecks();
   /** Whether nothing has been applied since `converged`. */
   #isIdle = false;
   /** The effects of each entry, by the first member that applied it. */
@@ -167,6 +169,11 @@ export class StateChecks {
       if (isFirst && certain) this.#judgeQuotas(command, result, changes);
       else this.#quotas.applied(command, result, changes);
     }
+  }
+
+  /** A server has told a reader that the key has expired. */
+  shownExpired(key: string, shown: ShownExpiry): void {
+    this.#renewals.shown(key, shown, [...(this.#history.get(key)?.values() ?? [])]);
   }
 
   /** Nothing but time has passed for a while, so everything that was due must have happened. */
@@ -271,6 +278,7 @@ export class StateChecks {
     }
     const present = before?.kind === 'future' ? before.future : undefined;
     if (change.kind === 'future') this.#checkFuture(present, change.future);
+    this.#renewals.changed(change);
     this.#latest.set(key, change);
     let history = this.#history.get(key);
     if (history === undefined) this.#history.set(key, (history = new Map()));

@@ -44,6 +44,13 @@ export const feedMutations: readonly Mutation[] = [
     replace: 'const future = present;',
   },
   {
+    name: 'late-entry-expires-live-keys',
+    rule: 'No reader is told that a key has expired whose renewal is still on its way to the server.',
+    file: 'store/feed/shown.ts',
+    find: 'source.fresh(latest, source.timeMs).state',
+    replace: 'source.fresh(latest, nowMs).state',
+  },
+  {
     name: 'enough-keys-not-noticed',
     rule: 'A change that gives a pattern enough values wakes the awaits of that pattern.',
     file: 'store/feed/pattern-waits.ts',
