@@ -61,7 +61,14 @@ describe.each(Object.entries(renewals))('a value that is %s in time', (_, renewa
   });
 
   test.each([true, false])('does not expire for a list with values %s', async (values) => {
-    for (const reader of await askedMeanwhile({ kind: 'list', pattern: '*', after: '', limit: 10, values }))
+    for (const reader of await askedMeanwhile({
+      kind: 'list',
+      pattern: '*',
+      after: '',
+      limit: 10,
+      values,
+      stale: false,
+    }))
       expect(reader.answer(1)).toMatchObject({ futures: [{ state: 'resolved' }] });
   });
 

@@ -76,6 +76,7 @@ test('a snapshot has the revision of its own state, even if other writes finish 
     request,
     isFinished: false,
     resumeAfter: undefined,
+    resumesAtMs: undefined,
     commandNumber: undefined,
     deadlineMs: Infinity,
   };

@@ -3,7 +3,7 @@
  * identifies. Raft either confirms it with an index, or drops it, for example without a leader. The reads are answered from the local
  * state as soon as that has applied the index.
  */
-import type { LogIndex, Raft, Token } from '../../raft/index.ts';
+import { asLogIndex, type LogIndex, type Raft, type Token } from '../../raft/index.ts';
 import { TransientMap } from '../../../lib/collections/index.ts';
 import type { InFlight } from './in-flight.ts';
 
@@ -13,7 +13,7 @@ export class Reads {
   /** Reads with a confirmed index that is not applied here yet, in the order of confirmation. */
   #confirmed: { readonly index: LogIndex; readonly requests: readonly InFlight[] }[] = [];
   #lastToken = 0;
-  #appliedIndex: LogIndex = 0;
+  #appliedIndex = asLogIndex(0);
   /** Raft has dropped the last request for an index. The next one waits for a tick or a new leader. */
   #isPaused = false;
 
@@ -50,7 +50,7 @@ export class Reads {
 
   /** Keeps a read that was released until another entry is applied. */
   postpone(request: InFlight): void {
-    this.#confirmed.push({ index: this.#appliedIndex + 1, requests: [request] });
+    this.#confirmed.push({ index: asLogIndex(this.#appliedIndex + 1), requests: [request] });
   }
 
   /** Called at each tick and for each new leader, so that dropped reads are tried again. */

@@ -143,7 +143,7 @@ const faults: readonly Mutation[] = [
     name: 'caught-up-despite-skipped-keys',
     rule: 'A pass that has skipped a key does not end with caught_up.',
     file: 'store/feed/catch-up.ts',
-    find: 'endsPass && target >= progress.exactFrom',
+    find: 'endsPass && target >= exactFrom',
     replace: 'endsPass',
   },
   {
