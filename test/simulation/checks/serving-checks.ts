@@ -154,9 +154,9 @@ export class ServingChecks {
     this.#answers.set(write, answer);
   }
 
-  #checkExpired(what: string, { key, state }: Future): void {
-    if (state !== 'expired') return;
-    this.#state.shownExpired(key, {
+  #checkExpired(what: string, future: Future): void {
+    if (future.state !== 'expired') return;
+    this.#state.shownExpired(future, {
       what: `${what} of ${this.#name}`,
       revision: this.#revision(),
       nowMs: this.#clusterMs(),

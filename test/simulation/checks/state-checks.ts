@@ -172,8 +172,12 @@ export class StateChecks {
   }
 
   /** A server has told a reader that the key has expired. */
-  shownExpired(key: string, shown: ShownExpiry): void {
-    this.#renewals.shown(key, shown, [...(this.#history.get(key)?.values() ?? [])]);
+  shownExpired({ key, revision }: Future, shown: ShownExpiry): void {
+    const history = this.#history.get(key);
+    const stored = history?.get(revision);
+    // An expiry in the log is true of its own revision, whatever has followed it.
+    if (stored?.kind === 'future' && stored.future.state !== 'expired')
+      this.#renewals.shown(key, shown, [...(history?.values() ?? [])]);
   }
 
   /** Nothing but time has passed for a while, so everything that was due must have happened. */
