@@ -10,12 +10,27 @@ const renewals: Record<string, Operation> = {
   touched: { kind: 'touch', key: 'k', preconditions: {}, ttlMs: 60_000 },
   replaced: resolveOperation('k', 'second', { supersede: true }),
 };
-const subscription: AgentRequest = { kind: 'subscribe', patterns: ['*'], start: { kind: 'present_state' } };
+const subscription = { kind: 'subscribe', patterns: ['*'], start: { kind: 'present_state' } } as const;
 
 const setUp = async (): Promise<{ cluster: ServerCluster; writer: Agent; readers: Agent[] }> => {
   const cluster = await ServerCluster.start({ servers: 3 });
   const writer = await cluster.node(cluster.leader as number, 'web1');
   return { cluster, writer, readers: cluster.ids.map((id) => cluster.agent(id)) };
+};
+
+/** Publishes `many/0` and so on. */
+const publishAll = async (
+  cluster: ServerCluster,
+  writer: Agent,
+  count: number,
+  ttlMsOf: (at: number) => number,
+): Promise<void> => {
+  const operations = Array.from({ length: count }, (_, at) =>
+    resolveOperation(`many/${at}`, '', { ttlMs: ttlMsOf(at) }),
+  );
+  let last = 0;
+  for (let at = 0; at < count; at += 100) last = writer.write(operations.slice(at, at + 100));
+  await cluster.answer(writer, last);
 };
 
 const futuresOf = ({ changes }: Agent['pushes'][number]): Future[] =>
@@ -106,14 +121,11 @@ test.each(['present_state', 'after'] as const)(
     const { cluster, writer, readers } = await setUp();
     const subscribed = await cluster.answer(writer, writer.send(subscription));
     assert(subscribed.kind === 'subscribed');
-    const operations = Array.from({ length: 900 }, (_, at) =>
-      resolveOperation(`k${at}`, '', { ttlMs: 200 + at }),
-    );
-    for (let at = 0; at < operations.length; at += 100) writer.write(operations.slice(at, at + 100));
+    await publishAll(cluster, writer, 900, (at) => 200 + at);
     await cluster.time.run(300);
     cluster.network.delayMs = 10;
     const start = kind === 'after' ? { kind, position: subscribed.position } : { kind };
-    for (const reader of readers) reader.send({ kind: 'subscribe', patterns: ['*'], start });
+    for (const reader of readers) reader.send({ kind: 'subscribe', patterns: ['many/*'], start });
     await cluster.time.run(300);
     for (const { pushes } of readers) {
       const firstState = pushes.slice(0, pushes.findIndex(({ caughtUp }) => caughtUp) + 1);
@@ -121,3 +133,44 @@ test.each(['present_state', 'after'] as const)(
     }
   },
 );
+
+// Promise: no-expired-values
+test('a list is answered while its values expire every millisecond, without those that had expired before', async () => {
+  const { cluster, writer, readers } = await setUp();
+  await publishAll(cluster, writer, 900, (at) => 200 + at);
+  await cluster.time.run(300);
+  cluster.network.delayMs = 10;
+  for (const reader of readers)
+    reader.send({ kind: 'list', pattern: 'many/*', after: '', limit: 1000, values: true, stale: false });
+  await cluster.time.run(100);
+  for (const reader of readers) {
+    const answer = reader.answer(1);
+    assert(answer?.kind === 'listed');
+    const states = new Map(answer.futures.map(({ key, state }) => [key, state]));
+    expect([states.size, states.get('many/99'), states.get('many/899')]).toEqual([
+      900,
+      'expired',
+      'resolved',
+    ]);
+  }
+});
+
+// Promise: consistent-expiry
+test('during a mass expiry, only the subscriptions of its keys wait to resume', async () => {
+  const { cluster, writer, readers } = await setUp();
+  const subscribed = await cluster.answer(writer, writer.send({ ...subscription, patterns: ['other'] }));
+  assert(subscribed.kind === 'subscribed');
+  await publishAll(cluster, writer, 3000, () => ttlMs);
+  for (const id of cluster.ids) cluster.slowDisk(id, () => 100);
+  await cluster.time.run(ttlMs + 20);
+  const [unrelated, ofOne, ofAll] = readers as [Agent, Agent, Agent];
+  const start = { kind: 'after', position: subscribed.position } as const;
+  unrelated.send({ kind: 'subscribe', patterns: ['other/*'], start });
+  ofOne.send({ kind: 'subscribe', patterns: ['other/*', 'many/2999'], start });
+  ofAll.send({ kind: 'subscribe', patterns: ['many/*'], start });
+  await cluster.answer(unrelated, 1);
+  await cluster.time.run(100);
+  expect([ofOne.answer(1), ofAll.answer(1)]).toEqual([undefined, undefined]);
+  await cluster.answer(ofOne, 1);
+  await cluster.answer(ofAll, 1);
+});

@@ -18,6 +18,7 @@ import { DueReads } from './due-reads.ts';
 import type { InFlight, Requests } from './in-flight.ts';
 import type { MemberRequests } from './member-requests.ts';
 import type { Reads } from './reads.ts';
+import { Resumes } from './resumes.ts';
 import { withoutDoubtfulValues } from './unknown-time.ts';
 
 type GatewayRequestOf<Kind extends GatewayRequest['kind']> = Extract<GatewayRequest, { readonly kind: Kind }>;
@@ -53,6 +54,7 @@ export class LocalReads {
   readonly #requests: Requests;
   readonly #owner: LocalReadsOwner;
   readonly #dueReads: DueReads;
+  readonly #resumes = new Resumes();
 
   constructor(options: LocalReadsOptions, requests: Requests, owner: LocalReadsOwner) {
     this.#options = options;
@@ -107,8 +109,7 @@ export class LocalReads {
       }
       case 'subscribe': {
         const { connection, request: requestId, patterns, within, start } = request;
-        // The position may be past a key that was skipped as undecided. The client has no exact state without that key's next change.
-        if (start.kind === 'after' && store.hasDueFutures((inFlight.resumesAtMs ??= clusterMs)))
+        if (this.#resumes.mustWait(request, store, (inFlight.firstReadAtMs ??= clusterMs)))
           return this.#options.reads.postpone(inFlight);
         // This server's state is confirmed to be current, so no client should have seen a later revision.
         if (start.kind === 'after' && isAhead(start.position, store))
@@ -164,6 +165,8 @@ export class LocalReads {
     assert(parsed.ok, `a gateway let the pattern ${patternText} pass`);
     const bytesMax = limits.listPageBytesMax;
     const parsedWithin = within === undefined ? undefined : parsePattern(within);
+    // A postponed list does not follow the clock, or each attempt could meet another undecided key.
+    const nowMs = Math.max(inFlight.firstReadAtMs ?? clusterMs, store.timeMs);
     const { resumeAfter, futures, next } = store.list({
       pattern: parsed.pattern,
       within: parsedWithin?.ok === true ? parsedWithin.pattern : undefined,
@@ -171,10 +174,12 @@ export class LocalReads {
       limit,
       values,
       bytesMax,
-      nowMs: clusterMs,
+      nowMs,
     });
-    if (!request.stale && this.#hasUndecidedKey(futures, clusterMs))
+    if (!request.stale && this.#hasUndecidedKey(futures, nowMs)) {
+      inFlight.firstReadAtMs ??= clusterMs;
       return this.#options.reads.postpone(inFlight);
+    }
     // `resumeAfter` is set if the search reached its work limit without a match. It then continues after other reads.
     inFlight.resumeAfter = resumeAfter;
     if (resumeAfter !== undefined) return this.add(inFlight);
