@@ -1,4 +1,5 @@
 /** Writes continuously to an etcd cluster through any available member, and tracks how many members are down. */
+import { connect } from 'node:net';
 import { sleep } from '../../test/support/process-cluster.ts';
 
 const pauseMs = 100;
@@ -42,12 +43,21 @@ export class EtcdClient {
     return false;
   }
 
-  /** Away: from when nobody answers there, until the member says that it is healthy. An election makes no member away. */
+  /**
+   * Away: from when its process ends, until the member says that it is healthy. An election makes no member away. An idle connection tells
+   * the end, because polling misses a restart that takes a tenth of a second.
+   */
   async #watch(member: string): Promise<void> {
+    const { hostname, port } = new URL(member);
     while (!this.#hasLeft) {
-      const answer = await this.#ask(`${member}/health`);
-      if (answer === undefined) this.#away.add(member);
-      else if (answer.text.includes('"true"')) this.#away.delete(member);
+      const socket = connect(Number(port), hostname).unref().resume();
+      const closed = new Promise((resolve) => socket.on('error', () => undefined).on('close', resolve));
+      const isOpen = (): boolean => !socket.destroyed && !this.#hasLeft;
+      while (isOpen() && (await this.#ask(`${member}/health`))?.text.includes('"true"') !== true)
+        await sleep(pauseMs);
+      if (isOpen()) this.#away.delete(member);
+      await closed;
+      this.#away.add(member);
       this.mostAway = Math.max(this.mostAway, this.#away.size);
       await sleep(pauseMs);
     }

@@ -38,7 +38,7 @@ const runPatch = async (output: PlanOutput): Promise<string> => {
     };
     await nodes.run('patch', parameters);
     expectation('all members have the new version', versions() === '1.1,1.1,1.1');
-    expectation('at most one member was down at a time', client.mostAway === 1);
+    expectation(`one member was down at a time, and not ${client.mostAway}`, client.mostAway === 1);
 
     publish('broken');
     await nodes.run('patch', { ...parameters, check_tries: 2 }, 'failed');

@@ -21,7 +21,7 @@ const runRollingEtcd = async (output: PlanOutput): Promise<string> => {
     client = new EtcdClient(members.map((name) => `http://127.0.0.1:${nodes.port(name)}`));
 
     await nodes.run('etcd', { quota: `${4 * gibibyte}` });
-    expectation('at most one member was down at a time', client.mostAway === 1);
+    expectation(`one member was down at a time, and not ${client.mostAway}`, client.mostAway === 1);
     const quotas = await client.metrics('etcd_server_quota_backend_bytes');
     expectation(
       'all members have the new quota',
