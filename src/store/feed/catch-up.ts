@@ -85,7 +85,7 @@ export class CatchUp {
     const caughtUp = hasAllKeys && !subscription.hasReportedCaughtUp;
     const mustReportEnd = caughtUp || (hasAllKeys && progress.hasReportedPass);
     if (toSend.length === 0 && !mustReportEnd) return;
-    subscription.hasReportedCaughtUp ||= caughtUp;
+    if (caughtUp) subscription.reportsCaughtUp();
     progress.hasReportedPass = !isExact;
     const push: FeedEvent = {
       kind: 'push',

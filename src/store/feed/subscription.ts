@@ -150,6 +150,8 @@ export interface FeedRequest {
   end(): void;
 }
 
+type Stage = 'starting' | 'caught_up' | 'over';
+
 /**
  * One subscription. It is either live and gets its changes as they happen, or it lags and reads on from its cursor, a
  * slice at a time, when its connection has room.
@@ -157,7 +159,7 @@ export interface FeedRequest {
  * Invariants: while it lags, all matching changes up to `cursor` have been admitted, and none after it. `pending` has
  * whole revisions in order, and for a lagging subscription none beyond the cursor.
  *
- * Fields that only a busy subscription needs are in separate objects, so an idle one takes 96 bytes.
+ * Fields that only a busy subscription needs are in separate objects, so an idle one takes 80 bytes.
  */
 export class Subscription implements FeedRequest {
   readonly connection: Connection;
@@ -165,14 +167,11 @@ export class Subscription implements FeedRequest {
   /** A single pattern without `within`, the usual case, is stored as text alone. It is parsed when it is needed. */
   readonly #patterns: string | SubscribedPatterns;
   cursor: number;
-  over = false;
+  /** One field, because each costs an idle subscription 8 bytes. */
+  #stage: Stage | { stage: Stage; readonly undecidedKeys: Set<string> } = 'starting';
   /** The progress of catching up. `undefined` if the subscription is live. */
   catchUpProgress: CatchUpProgress | undefined;
   pending: PendingChanges | undefined;
-  /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
-  hasReportedCaughtUp = false;
-  /** The keys whose last change was skipped, because they were undecided (`isUndecided`). Undefined if there is none. */
-  undecidedKeys: Set<string> | undefined;
 
   constructor(connection: Connection, request: number, subscribed: SubscribedPatterns, origin: Origin) {
     this.connection = connection;
@@ -194,19 +193,41 @@ export class Subscription implements FeedRequest {
     return typeof this.#patterns === 'string' ? undefined : this.#patterns.within;
   }
 
+  get over(): boolean {
+    return this.#stage === 'over';
+  }
+
   end(): void {
-    this.over = true;
+    this.#stage = 'over';
     this.releasePin();
+  }
+
+  /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
+  get hasReportedCaughtUp(): boolean {
+    return (typeof this.#stage === 'string' ? this.#stage : this.#stage.stage) !== 'starting';
+  }
+
+  reportsCaughtUp(): void {
+    if (typeof this.#stage !== 'string') this.#stage.stage = 'caught_up';
+    else if (this.#stage === 'starting') this.#stage = 'caught_up';
+  }
+
+  /** The keys whose last change was skipped, because they were undecided (`isUndecided`). Undefined if there is none. */
+  get undecidedKeys(): ReadonlySet<string> | undefined {
+    return typeof this.#stage === 'string' ? undefined : this.#stage.undecidedKeys;
   }
 
   /** The client has no exact state until it gets another change of this key. */
   skipUndecided(key: string): void {
-    (this.undecidedKeys ??= new Set()).add(key);
+    if (typeof this.#stage === 'string') this.#stage = { stage: this.#stage, undecidedKeys: new Set() };
+    this.#stage.undecidedKeys.add(key);
   }
 
   sends(key: string): void {
-    if (this.undecidedKeys?.delete(key) === true && this.undecidedKeys.size === 0)
-      this.undecidedKeys = undefined;
+    if (typeof this.#stage === 'string') return;
+    const { stage, undecidedKeys } = this.#stage;
+    undecidedKeys.delete(key);
+    if (undecidedKeys.size === 0) this.#stage = stage;
   }
 
   /** Ends the present pass. The next one continues from the cursor, up to the revision that the source has then. */

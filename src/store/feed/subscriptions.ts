@@ -204,7 +204,7 @@ export class Subscriptions {
       const exactFrom = Math.max(replacedAt, subscription.undecidedKeys === undefined ? 0 : revision + 1);
       // The first scan reports this, unless it has left keys undecided.
       const caughtUp = exactFrom <= revision && !subscription.hasReportedCaughtUp;
-      subscription.hasReportedCaughtUp ||= caughtUp;
+      if (caughtUp) subscription.reportsCaughtUp();
       // The push and each of its changes cost one unit of the budget.
       work.spend(1 + admitted.length, bytes);
       work.events.push({
