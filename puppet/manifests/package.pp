@@ -6,10 +6,12 @@ class futurestore::package {
 
   if $futurestore::ensure == 'absent' {
     # Remove the node from selectors such as `web*` immediately. Purge the package even if the servers are down or refuse the node.
-    exec { "/usr/bin/futurestore delete --timeout 5s nodes/${trusted['certname']}/relay || true":
+    # The relay stops first, because it would publish the record again after a reconnect, or when a fact changes.
+    $delete = "/usr/bin/futurestore delete --profile /etc/futurestore/relay.yaml --timeout 5s nodes/${trusted['certname']}/relay"
+    exec { "/bin/systemctl stop futurestore-relay; ${delete} || true":
       # Without a cache directory, the command leaves no compiled code in root's home.
-      environment => ['FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock', 'XDG_CACHE_HOME=/dev/null/none'],
-      onlyif      => '/usr/bin/test -S /run/futurestore-relay/relay.sock -a -x /usr/bin/futurestore',
+      environment => ['XDG_CACHE_HOME=/dev/null/none'],
+      onlyif      => '/usr/bin/test -f /etc/futurestore/relay.yaml -a -x /usr/bin/futurestore',
     }
     -> package { 'futurestore': ensure => purged }
     # Only Debian's packages remove these themselves.

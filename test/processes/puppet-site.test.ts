@@ -349,6 +349,11 @@ futurestore::bindings: [{ realm: puppet, principal: alice, policies: [no-secrets
   test('a node can be taken out without a trace', async () => {
     writeFileSync(join(environment, 'data', 'app1.site.yaml'), 'futurestore::ensure: absent\n');
     writeFileSync(join(environment, 'manifests', 'site.pp'), 'include futurestore\n');
+    // A running relay may publish its record again at any time, and certainly does after a restart.
+    on('app1.site').write(
+      '/etc/apt/apt.conf.d/99relay',
+      'DPkg::Pre-Invoke { "systemctl try-restart futurestore-relay; sleep 3"; };\n',
+    );
     const { code, output } = await runPuppet('app1.site');
     expect(code, output).toBe(2);
     const left = on('app1.site').written('futurestore');
