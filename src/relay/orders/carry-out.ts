@@ -18,7 +18,7 @@ import process from 'node:process';
 import { errorMessage } from '../../lib/values/index.ts';
 import { jsonText, readCatalog, withdrawnResult } from '../../orchestration/plans/index.ts';
 import type { CatalogValues, OrderResult } from '../../orchestration/plans/index.ts';
-import { processId } from '../../orchestration/processes/index.ts';
+import { processId, systemShutdowns, type Shutdowns } from '../../orchestration/processes/index.ts';
 import { limits } from '../../protocol/index.ts';
 import { after } from '../timeouts.ts';
 import { puppetBusyCause, becomesFree, readDisabledMessage, takeLock } from './catalog-lock.ts';
@@ -34,7 +34,11 @@ import type { RunnerInput } from './task.ts';
 const catalogsLengthMax = limits.valueBytesMax / 2;
 
 /** Executes the order in `directory`, and writes its result there. If `cancelled` is aborted, the order stops as cancelled. */
-export const executeOrder = async (directory: string, cancelled: AbortSignal): Promise<void> => {
+export const executeOrder = async (
+  directory: string,
+  cancelled: AbortSignal,
+  shutdowns: Pick<Shutdowns, 'isStopping'> = systemShutdowns,
+): Promise<void> => {
   if (!claimDirectory(directory)) return;
   // The open file tells other processes that the order is running: see `runningOrders`.
   const inputFile = openSync(join(directory, runnerFiles.task), 'r');
@@ -44,9 +48,11 @@ export const executeOrder = async (directory: string, cancelled: AbortSignal): P
   const stop = AbortSignal.any([cancelled, timeout.signal]);
   const commandsResult = await executeCommands(directory, input, stop).catch(failedResultOf);
   cancelTimeout();
+  // A shutdown can end the program before its signal reaches this process. The relay takes a cancellation for the shutdown's work.
+  const hasFailedInShutdown = commandsResult.outcome === 'failed' && (await shutdowns.isStopping());
   closeSync(inputFile);
   const result = withInterruption(commandsResult, {
-    isCancelled: cancelled.aborted,
+    isCancelled: cancelled.aborted || hasFailedInShutdown,
     isTimedOut: timeout.signal.aborted,
     timeoutMs: input.timeoutMs,
     waitedForPackages: readFileIfThere(directory, runnerFiles.waited) !== undefined,
