@@ -338,6 +338,22 @@ describe('under systemd', () => {
       });
     },
   );
+
+  test.each([
+    { script: 'kill $$', state: 'stopping', outcome: 'cancelled' },
+    { script: 'exit 143', state: 'stopping', outcome: 'cancelled' },
+    { script: 'true', state: 'stopping', outcome: 'changed' },
+    { script: 'kill $$', state: undefined, outcome: 'failed' },
+  ])(
+    'a runner that outlives its program `$script` while systemd is $state records $outcome',
+    async ({ script, state, outcome }) => {
+      systemd = { state, questions: 0 };
+      const commands = [{ title: '', program: '/bin/sh', arguments: ['-c', script], environment: {} }];
+      writeFileSync(join(site.directory, 'task.json'), JSON.stringify({ commands, timeoutMs: 60_000 }));
+      await executeOrder(site.directory, new AbortController().signal, host.shutdowns);
+      expect(JSON.parse(readFileSync(join(site.directory, 'ended'), 'utf8'))).toMatchObject({ outcome });
+    },
+  );
 });
 
 describe('with if_required, a machine restarts', () => {
