@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { futureAsJson } from '../../../src/cli/command/output.ts';
 import { connect } from '../../../src/client/index.ts';
 import type { Client, ConnectOptions } from '../../../src/client/index.ts';
+import { hasErrorCode } from '../../../src/protocol/index.ts';
 import { createGateway } from '../../../src/store/gateway/index.ts';
 import type { LocalGateway } from '../../../src/store/gateway/index.ts';
 import { startRelay } from '../../../src/relay/index.ts';
@@ -294,6 +295,14 @@ export class Site {
 
   /** Returns a function that replaces the server by one that is restored from the backup, at the same address. */
   async backUp(kind: 'snapshot' | 'cold backup'): Promise<() => Promise<void>> {
+    // A copy from before the cluster's founding is on disk would found a second cluster. This write changes nothing, and follows it.
+    if (kind === 'cold backup') {
+      const client = this.connect();
+      await client.delete('shared/never-written').catch((error: unknown) => {
+        if (!hasErrorCode(error, 'NOT_FOUND')) throw error;
+      });
+      await client.close();
+    }
     const data =
       kind === 'snapshot' ? await this.#restoredSnapshot() : { ...this.#data, disk: this.#data.disk.copy() };
     return async () => {
