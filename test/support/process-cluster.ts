@@ -307,7 +307,15 @@ export class ProcessCluster {
         return answers.every((answer) => answer?.status === 200);
       },
       withinMs,
-    );
+    ).catch((error: Error) => {
+      // The logs are removed with the cluster.
+      throw new Error([error.message, ...ids.map((id) => this.#describe(id))].join('\n'));
+    });
+  }
+
+  #describe(id: number): string {
+    const lastLines = this.log(id).trimEnd().split('\n').slice(-10).join('\n');
+    return `server ${id} ${this.isRunning(id) ? 'runs' : 'does not run'}, and its log ends with:\n${lastLines}`;
   }
 
   async leader(): Promise<number | undefined> {
