@@ -344,14 +344,18 @@ describe('under systemd', () => {
     { script: 'exit 143', state: 'stopping', outcome: 'cancelled' },
     { script: 'true', state: 'stopping', outcome: 'changed' },
     { script: 'kill $$', state: undefined, outcome: 'failed' },
+    { script: 'exit 3', state: 'stopping', outcome: 'failed' },
+    { script: 'exec sleep 900', state: 'stopping', outcome: 'timed_out', timeoutMs: 50 },
   ])(
     'a runner that outlives its program `$script` while systemd is $state records $outcome',
-    async ({ script, state, outcome }) => {
+    async ({ script, state, outcome, timeoutMs = 60_000 }) => {
       systemd = { state, questions: 0 };
       const commands = [{ title: '', program: '/bin/sh', arguments: ['-c', script], environment: {} }];
-      writeFileSync(join(site.directory, 'task.json'), JSON.stringify({ commands, timeoutMs: 60_000 }));
+      writeFileSync(join(site.directory, 'task.json'), JSON.stringify({ commands, timeoutMs }));
       await executeOrder(site.directory, new AbortController().signal, host.shutdowns);
       expect(JSON.parse(readFileSync(join(site.directory, 'ended'), 'utf8'))).toMatchObject({ outcome });
+      // A busy systemd would delay the result.
+      if (!/kill|143/.test(script)) expect(systemd.questions).toBe(0);
     },
   );
 });

@@ -22,13 +22,14 @@ const unitsNamedMax = 5;
 
 /** What `systemctl` prints, whatever its exit code. Undefined on a machine without systemd. `root` is empty except in tests. */
 export const askSystemd = (question: readonly string[], root = ''): Promise<string | undefined> =>
-  new Promise((resolve) => {
+  new Promise<string | undefined>((resolve) => {
     if (!existsSync(`${root}/run/systemd/system`)) resolve(undefined);
     else
       execFile('systemctl', question, { timeout: systemctlTimeoutMs }, (error, stdout) =>
         resolve(error?.code === 'ENOENT' ? undefined : stdout.trim()),
       );
-  });
+    // `execFile` throws some errors, such as ENOMEM, and passes others to its callback. In both cases systemd has not answered.
+  }).catch(() => '');
 
 /** Only root can reach systemd without D-Bus. */
 const canReachSystemd = (root: string): boolean =>

@@ -26,7 +26,7 @@ import type { ProgramReport } from './command-capture.ts';
 import { outputName, OutputWriter } from './kept-output.ts';
 import { makeFifos } from './pipe.ts';
 import type { CommandOutcome } from './puppet-outcome.ts';
-import { importPuppetOutcome, runCommand } from './run-command.ts';
+import { importPuppetOutcome, runCommand, type Stopping } from './run-command.ts';
 import { failedResultOf, readFileIfThere, runnerFiles, withShortCause } from './task.ts';
 import type { RunnerInput } from './task.ts';
 
@@ -46,13 +46,17 @@ export const executeOrder = async (
   const timeout = new AbortController();
   const cancelTimeout = after(input.timeoutMs, () => timeout.abort());
   const stop = AbortSignal.any([cancelled, timeout.signal]);
-  const commandsResult = await executeCommands(directory, input, stop).catch(failedResultOf);
+  let wasKilled = false;
+  const onKilled = (): void => {
+    wasKilled = true;
+  };
+  const commandsResult = await executeCommands(directory, input, { stop, onKilled }).catch(failedResultOf);
   cancelTimeout();
   // A shutdown can end the program before its signal reaches this process. The relay takes a cancellation for the shutdown's work.
-  const hasFailedInShutdown = commandsResult.outcome === 'failed' && (await shutdowns.isStopping());
+  const wasKilledInShutdown = wasKilled && (await shutdowns.isStopping());
   closeSync(inputFile);
   const result = withInterruption(commandsResult, {
-    isCancelled: cancelled.aborted || hasFailedInShutdown,
+    isCancelled: cancelled.aborted || wasKilledInShutdown,
     isTimedOut: timeout.signal.aborted,
     timeoutMs: input.timeoutMs,
     waitedForPackages: readFileIfThere(directory, runnerFiles.waited) !== undefined,
@@ -181,7 +185,7 @@ class CombinedResult {
 const executeCommands = async (
   directory: string,
   input: RunnerInput,
-  stop: AbortSignal,
+  { stop, onKilled }: Stopping,
 ): Promise<OrderResult> => {
   const { commands, attached, disabledLock, modes = {} } = input;
   // Imported in advance, because a Puppet run can replace this program's files.
@@ -208,7 +212,7 @@ const executeCommands = async (
           attached,
           command: commands[0],
           run: async (command, streams, signal) => {
-            const result = await runCommand(directory, command, output, signal, streams);
+            const result = await runCommand(directory, command, output, { stop: signal, onKilled }, streams);
             return { ...result, runs: [] };
           },
           print: (bytes) => output.write(bytes),
@@ -221,7 +225,7 @@ const executeCommands = async (
       if (stop.aborted) break;
       if (command.puppet !== undefined) combined.puppetRunIds.push(command.puppet.id);
       makeFifos(directory, command);
-      const result = await runCommand(directory, command, output, stop);
+      const result = await runCommand(directory, command, output, { stop, onKilled });
       const causePrefix = commands.length > 1 ? `${command.title}: ` : '';
       combined.add(result, causePrefix);
       const hasSucceeded = result.outcome === 'changed' || result.outcome === 'unchanged';

@@ -22,6 +22,16 @@ const killAfterMs = 5_000;
 
 const causeLengthMax = 600;
 
+/** `null` stands for any signal. A shell reports SIGHUP, SIGKILL and SIGTERM by these codes. */
+const exitCodesOfKilled: ReadonlySet<number | null> = new Set([null, 129, 137, 143]);
+
+export interface Stopping {
+  /** Ends the program. */
+  readonly stop: AbortSignal;
+  /** Called if a signal that `stop` did not send has ended the program. */
+  readonly onKilled: () => void;
+}
+
 /** Loaded on demand: the module needs the YAML parser, which would be much of the start-up time of any other order. */
 export const importPuppetOutcome = () => import('./puppet-outcome.ts');
 
@@ -33,7 +43,7 @@ export const runCommand = async (
   directory: string,
   command: Command,
   output: OutputWriter,
-  stop: AbortSignal,
+  { stop, onKilled }: Stopping,
   callerStreams: ProgramStreams = {},
 ): Promise<CommandOutcome & ProgramReport> => {
   const { would: noopMessage, tells: outputKind, input: inputFile, reboots, puppet } = command;
@@ -45,6 +55,7 @@ export const runCommand = async (
   try {
     const child = spawnProgram(launch, stdin, capture);
     exitCode = await waitForExit(child, stop, directory);
+    if (exitCodesOfKilled.has(exitCode) && !stop.aborted) onKilled();
   } finally {
     launch.cleanUp();
     if (stdin !== undefined) closeSync(stdin);

@@ -33,6 +33,13 @@ test.each([
   expect(await bootWith(script, paths).unfinishedState()).toBe(state);
 });
 
+test('a systemctl that cannot be started counts as no answer', async () => {
+  const boot = bootWith(undefined);
+  // Node.js throws this error, ENOTDIR, as it does for a lack of memory.
+  vi.stubEnv('PATH', import.meta.filename);
+  expect(await boot.unfinishedState()).toBe('not responding');
+});
+
 test('the jobs that hold up a boot are named first, and a long list is cut', async () => {
   const waiting = [1, 2, 3, 4, 5].map((n) => `10${n} app@${n}.service start waiting`);
   const table = [
