@@ -6,9 +6,16 @@ class futurestore::package {
 
   if $futurestore::ensure == 'absent' {
     # Remove the node from selectors such as `web*` immediately. Purge the package even if the servers are down or refuse the node.
-    # The relay stops first, because it would publish the record again after a reconnect, or when a fact changes.
-    $delete = "/usr/bin/futurestore delete --profile /etc/futurestore/relay.yaml --timeout 5s nodes/${trusted['certname']}/relay"
-    exec { "/bin/systemctl stop futurestore-relay; ${delete} || true":
+    # Only the relay knows the servers that it has discovered. But it can publish the record again until it stops, hence the second delete.
+    $delete = "/usr/bin/futurestore delete --timeout 5s nodes/${trusted['certname']}/relay"
+    $commands = [
+      "test -S /run/futurestore-relay/relay.sock && FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock ${delete}",
+      '/bin/systemctl stop futurestore-relay',
+      "${delete} --profile /etc/futurestore/relay.yaml || true",
+    ]
+    exec { 'delete the record of this node from futurestore':
+      command     => $commands.join('; '),
+      provider    => shell,
       # Without a cache directory, the command leaves no compiled code in root's home.
       environment => ['XDG_CACHE_HOME=/dev/null/none'],
       onlyif      => '/usr/bin/test -f /etc/futurestore/relay.yaml -a -x /usr/bin/futurestore',

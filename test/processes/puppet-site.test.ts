@@ -354,6 +354,10 @@ futurestore::bindings: [{ realm: puppet, principal: alice, policies: [no-secrets
       '/etc/apt/apt.conf.d/99relay',
       'DPkg::Pre-Invoke { "systemctl try-restart futurestore-relay; sleep 3"; };\n',
     );
+    // Its profile is outdated: it names only the server that is down.
+    await on('app1.site').ask(
+      String.raw`sed -i 's/\(puppet\|fs1.site\):7421/fs2.site:7421/g' /etc/futurestore/relay.yaml`,
+    );
     const { code, output } = await runPuppet('app1.site');
     expect(code, output).toBe(2);
     const left = on('app1.site').written('futurestore');
@@ -383,6 +387,16 @@ futurestore::bindings: [{ realm: puppet, principal: alice, policies: [no-secrets
       await expect.poll(down, { interval: 500 }).toEqual([]);
     },
   );
+
+  test('a node whose relay is down leaves no record either', async () => {
+    const records = (): Promise<string> => on('puppet').ask('futurestore list "nodes/*/relay"');
+    await on('sql1.site').ask('systemctl stop futurestore-relay');
+    expect(await records()).toContain('sql1.site');
+    writeFileSync(join(environment, 'data', 'sql1.site.yaml'), 'futurestore::ensure: absent\n');
+    const { code, output } = await runPuppet('sql1.site');
+    expect(code, output).toBe(2);
+    expect(await records()).not.toContain('sql1.site');
+  });
 
   test('the last server can be taken out, although there is no cluster any more', async () => {
     await Promise.all(
