@@ -23,24 +23,28 @@ export interface TrialRun {
   readonly started: ReadonlySet<number>;
 }
 
-const endingOf = ({ outcome, isExcluded, hasStarted, targets }: StepState): StepEnding | undefined => {
+const endingOf = ({ outcome, isExcluded, targets }: StepState, hasRun: boolean): StepEnding | undefined => {
   if (outcome === undefined) return undefined;
   if (isExcluded) return 'left out';
   if (!isOk(outcome) && outcome !== 'skipped') return 'failed';
   // The step's outcome does not tell: it is `skipped` if a single target is, and with max_failures it can be ok although all are.
   const hasSkipped = outcome === 'skipped' || targets.list.some((target) => target.outcome === 'skipped');
   if (!hasSkipped) return 'ok';
-  return hasStarted ? 'partly' : 'skipped';
+  return hasRun ? 'partly' : 'skipped';
 };
 
 const trialRunOf = (simulation: Simulation, { steps }: RunState): TrialRun => {
   const endings = new Map<string, StepEnding>();
   const started = new Set<number>();
   const uncaught = new Set<string>();
+  // For the engine, only an order starts a loop. Here its approvals and waits count too.
+  const loopsThatRan = new Set(
+    steps.filter((state) => state.hasStarted).map(({ step }) => step.iteration?.loop),
+  );
   let hasFailed = false;
   for (const state of steps) {
     const { step, outcome, isExcluded, targets, hasStarted } = state;
-    const ending = endingOf(state);
+    const ending = endingOf(state, hasStarted || loopsThatRan.has(step.name));
     if (ending !== undefined) endings.set(step.name, ending);
     hasFailed ||= outcome !== undefined && failsPlan(step, { outcome, isExcluded });
     if (outcome !== undefined && isUncaughtFailure(step, { outcome, isExcluded })) uncaught.add(step.name);

@@ -269,6 +269,25 @@ test('a step is called skipped only if it waits for all nodes of the failed step
   }
 });
 
+test('a loop that only asks for approvals is not called skipped if it asks for other nodes', () => {
+  const nodes = ['web1', 'web2'];
+  const approve = { kind: 'approve', text: 'Go on?' } as const;
+  const plan = planOf(
+    stepOf('fetch', ['web1'], { maxFailures: 1 }),
+    stepOf('roll', nodes, {
+      work: { kind: 'for_each', plan: 'one' },
+      require: ['fetch'],
+      waitForAll: true,
+      concurrency: 1,
+      maxFailures: 1,
+    }),
+    ...nodes.map((node) =>
+      stepOf(`roll.ask@${node}`, [], { work: approve, iteration: { loop: 'roll', node } }),
+    ),
+  );
+  expect(sentencesOf(plan).get('fetch')).toBe('roll can still run on other nodes; the plan succeeds');
+});
+
 test('a limit of thousands of failures is simulated with fewer nodes', () => {
   const nodes = Array.from({ length: 10_000 }, (_, index) => `web${index}`);
   const plan = planOf(
