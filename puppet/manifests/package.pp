@@ -7,9 +7,10 @@ class futurestore::package {
   if $futurestore::ensure == 'absent' {
     # Remove the node from selectors such as `web*` immediately. Purge the package even if the servers are down or refuse the node.
     # Only the relay knows the servers that it has discovered. But it can publish the record again until it stops, hence the second delete.
+    $socket = '/run/futurestore-relay/relay.sock'
     $delete = "/usr/bin/futurestore delete --timeout 5s nodes/${trusted['certname']}/relay"
     $commands = [
-      "test -S /run/futurestore-relay/relay.sock && FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock ${delete}",
+      "test -S ${socket} && FUTURESTORE_SOCKET=${socket} ${delete}",
       '/bin/systemctl stop futurestore-relay',
       "${delete} --profile /etc/futurestore/relay.yaml || true",
     ]
@@ -18,7 +19,7 @@ class futurestore::package {
       provider    => shell,
       # Without a cache directory, the command leaves no compiled code in root's home.
       environment => ['XDG_CACHE_HOME=/dev/null/none'],
-      onlyif      => '/usr/bin/test -f /etc/futurestore/relay.yaml -a -x /usr/bin/futurestore',
+      onlyif      => "test -x /usr/bin/futurestore && test -S ${socket} -o -f /etc/futurestore/relay.yaml",
     }
     -> package { 'futurestore': ensure => purged }
     # Only Debian's packages remove these themselves.

@@ -398,10 +398,20 @@ futurestore::bindings: [{ realm: puppet, principal: alice, policies: [no-secrets
     expect(await records()).not.toContain('sql1.site');
   });
 
+  test('nor does a node whose relay runs without the usual profile', async () => {
+    const records = (): Promise<string> => on('puppet').ask('futurestore list "nodes/*/relay"');
+    // The other two servers are the quorum afterwards.
+    await on('fs2.site').ask('systemctl start futurestore-server');
+    await on('fs1.site').ask('rm /etc/futurestore/relay.yaml');
+    expect(await records()).toContain('fs1.site');
+    writeFileSync(join(environment, 'data', 'fs1.site.yaml'), 'futurestore::ensure: absent\n');
+    const { code, output } = await runPuppet('fs1.site');
+    expect(code, output).toBe(2);
+    expect(await records()).not.toContain('fs1.site');
+  });
+
   test('the last server can be taken out, although there is no cluster any more', async () => {
-    await Promise.all(
-      ['puppet', 'fs1.site'].map((name) => on(name).ask('systemctl kill --signal STOP futurestore-server')),
-    );
+    await on('puppet').ask('systemctl kill --signal STOP futurestore-server');
     writeFileSync(join(environment, 'data', 'fs2.site.yaml'), 'futurestore::ensure: absent\n');
     const { code, output } = await runPuppet('fs2.site');
     expect(code, output).toBe(2);
