@@ -245,11 +245,14 @@ class Trials {
         jobs.some(({ offset }) => run.started.has(offset)),
     );
     if (starting[0]?.failingJobs.length === 0) return starting.slice(0, 1);
-    // One run for each way in which the rest of the plan ends.
+    // One run for each way in which the rest of the plan, or of the iteration, ends.
     const peers = this.peersOf(step);
     const rest = peers.slice(peers.indexOf(step));
     const endOf = ({ run }: Baseline): string =>
-      [run.outcome, ...rest.map(({ name }) => run.endings.get(name))].join();
+      [
+        step.iteration === undefined ? run.outcome : outcomeOfIteration(run, peers),
+        ...rest.map(({ name }) => run.endings.get(name)),
+      ].join();
     return [...new Map(starting.toReversed().map((baseline) => [endOf(baseline), baseline])).values()];
   }
 
@@ -340,15 +343,19 @@ class Trials {
   }
 }
 
+const outcomeOfIteration = ({ outcome, uncaught }: TrialRun, steps: readonly Step[]): TrialRun['outcome'] => {
+  if (outcome === 'stuck') return outcome;
+  return steps.some(({ name }) => uncaught.has(name)) ? 'failed' : 'ok';
+};
+
 /** The trial as if the iteration were the whole plan, and its steps had their shared names. */
 const withinIteration = ({ baseline, run, stepsOnFailedNodes }: Trial, steps: readonly Step[]): Trial => {
   const names = steps.map(({ name }) => name);
   const viewOf = (whole: TrialRun): TrialRun => {
-    const outcome = names.some((name) => whole.uncaught.has(name)) ? 'failed' : 'ok';
     const endings = [...whole.endings].filter(([name]) => names.includes(name));
     return {
       ...whole,
-      outcome: whole.outcome === 'stuck' ? 'stuck' : outcome,
+      outcome: outcomeOfIteration(whole, steps),
       endings: new Map(endings.map(([name, ending]) => [sharedNameOf(name), ending])),
     };
   };

@@ -288,6 +288,21 @@ test('a loop that only asks for approvals is not called skipped if it asks for o
   expect(sentencesOf(plan).get('fetch')).toBe('roll can still run on other nodes; the plan succeeds');
 });
 
+test('a step that only an earlier failure starts does not fail its node for certain, if that failure need not', () => {
+  const iteration = { loop: 'roll', node: 'web1' };
+  const plan = planOf(
+    stepOf('roll', ['web1'], { work: { kind: 'for_each', plan: 'one' }, catchErrors: true, concurrency: 1 }),
+    stepOf('roll.ask@web1', [], { work: { kind: 'approve', text: 'Go on?' }, iteration }),
+    stepOf('roll.try@web1', ['web1'], { maxFailures: 1, iteration }),
+    stepOf('roll.tell@web1', ['lb'], {
+      when: [{ steps: ['roll.try@web1'], is: 'unchanged' }],
+      maxFailures: 1,
+      iteration,
+    }),
+  );
+  expect(sentencesOf(plan).get('roll.tell')).toBe('this node may fail in roll');
+});
+
 test('a limit of thousands of failures is simulated with fewer nodes', () => {
   const nodes = Array.from({ length: 10_000 }, (_, index) => `web${index}`);
   const plan = planOf(
