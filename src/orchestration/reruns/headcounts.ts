@@ -96,6 +96,10 @@ const netDepartures = (change: InputChange | undefined, { resumedAtMs = 0 }: Nod
 
 const baselineOf = ({ count, peak }: Headcount): number => Math.max(count, peak?.count ?? 0);
 
+/** The end of a hold does not end the time in which earlier losses count. */
+const recentPeak = ({ peak }: Headcount, nowMs: number): Headcount['peak'] =>
+  nowMs < (peak?.untilMs ?? 0) ? peak : undefined;
+
 const isMassLoss = (old: Headcount, present: number): boolean => {
   const baseline = baselineOf(old);
   const missing = baseline - present;
@@ -112,8 +116,9 @@ export const areProducersBack = (site: RerunSite, node: string, held: Headcount)
 /** The headcount of an input that the node has not applied as it is now. */
 const afterChange = (old: Headcount, present: number, nowMs: number): Headcount => {
   const { name, count, duringRun } = old;
-  const peak = old.isHeld === true || nowMs < (old.peak?.untilMs ?? 0) ? old.peak : undefined;
-  if (!isMassLoss({ ...old, peak }, present)) return old.isHeld ? { name, count, duringRun } : old;
+  const peak = old.isHeld ? old.peak : recentPeak(old, nowMs);
+  if (!isMassLoss({ ...old, peak }, present))
+    return old.isHeld ? { name, count, peak: recentPeak(old, nowMs), duringRun } : old;
   return old.heldAtMs === undefined ? { ...old, peak, isHeld: true, heldAtMs: nowMs } : old;
 };
 
@@ -121,7 +126,8 @@ const afterChange = (old: Headcount, present: number, nowMs: number): Headcount 
 const afterReading = (old: Headcount, present: number, state: NodeState, nowMs: number): Headcount => {
   if (old.count === present && old.isHeld === undefined) return old;
   const { name, duringRun } = old;
-  const peak = old.isHeld === undefined && nowMs < (old.peak?.untilMs ?? 0) ? old.peak : undefined;
+  const hasAcceptedLoss = old.isHeld === true && present < old.count;
+  const peak = hasAcceptedLoss ? undefined : recentPeak(old, nowMs);
   const hasRerunLoweredIt = present < old.count && rerunAt(state, state.run.atMs) !== undefined;
   if (!hasRerunLoweredIt) return { name, count: present, peak, duringRun };
   return {
@@ -223,7 +229,7 @@ const updated = (
       if (run === 'ended' && afterChange(old, present, nowMs).isHeld === undefined)
         return { ...fresh, peak: { count: old.count, untilMs: nowMs + lossWindowMs } };
       if (hasLostRows) return afterChange(old, present, nowMs);
-      return old.isHeld ? { name: allNodes, count: old.count } : old;
+      return old.isHeld ? { name: allNodes, count: old.count, peak: recentPeak(old, nowMs) } : old;
     });
   return hasChanged ? [...headcounts.values()] : state.headcounts;
 };

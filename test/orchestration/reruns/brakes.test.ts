@@ -123,6 +123,17 @@ test(
         [
           'one export',
           [
+            ['one leaves', 1, 70],
+            ['regular run', 0, 4],
+            ['one leaves', 2, 70],
+            ['all leave', 0, 70],
+            ['all return', 0, 70],
+            ['most leave', 0, 70],
+          ],
+        ],
+        [
+          'one export',
+          [
             ['lost draft', 0, 70],
             ['regular run', 0, 70],
             ['resume', 0, 70],

@@ -99,6 +99,28 @@ describe.each(Object.entries(kinds))('members that are %s', (_, membersOf) => {
     expect([site.reruns.length, codesOf(site)]).toEqual([reruns, [code]]);
   });
 
+  test.each([
+    { back: 'web', seconds: 30, code: 'mass_loss' },
+    { back: 'next', seconds: 30, code: 'mass_loss' },
+    { back: 'web', seconds: 700, code: 'current' },
+    { back: 'next', seconds: 700, code: 'current' },
+  ])(
+    'two losses around a hold of $seconds s give $code, if nodes named $back end the hold',
+    ({ back, seconds, code }) => {
+      const { site, add, remove } = membersOf(12);
+      remove(...names('web', 12).slice(7));
+      site.pass(30);
+      remove(...names('web', 7));
+      site.pass(seconds);
+      add(...names(back, 7));
+      site.pass(30);
+      expect(codesOf(site)).toEqual(['current']);
+      remove(...names(back, 2));
+      site.pass(30);
+      expect(codesOf(site)).toEqual([code]);
+    },
+  );
+
   test.each([1, 2, 5])('retiring one of %i is fast', (count) => {
     const { site, remove } = membersOf(count);
     remove('web1');
