@@ -100,6 +100,12 @@ const baselineOf = ({ count, peak }: Headcount): number => Math.max(count, peak?
 const recentPeak = ({ peak }: Headcount, nowMs: number): Headcount['peak'] =>
   nowMs < (peak?.untilMs ?? 0) ? peak : undefined;
 
+/** A regular run ends the history. A hold keeps its baseline, but only as long as it lasts. */
+const withHistoryEnded = (old: Headcount, nowMs: number): Headcount => {
+  const peak = old.isHeld ? recentPeak(old, nowMs) : undefined;
+  return peak === undefined ? old : { ...old, peak: { ...peak, untilMs: 0 } };
+};
+
 const isMassLoss = (old: Headcount, present: number): boolean => {
   const baseline = baselineOf(old);
   const missing = baseline - present;
@@ -176,6 +182,8 @@ const updated = (
   nowMs: number,
 ): NodeState['headcounts'] => {
   const headcounts = new Map(state.headcounts?.map((headcount) => [headcount.name, headcount]));
+  const isRegularRun =
+    run !== 'none' && rerunAt(state, run === 'ended' ? state.run.atMs : nowMs) === undefined;
   let hasChanged = false;
   const update = (name: string, next: (old: Headcount | undefined, present: number) => Headcount): void => {
     const old = headcounts.get(name);
@@ -192,6 +200,11 @@ const updated = (
     if (kept === undefined) headcounts.delete(name);
     else headcounts.set(name, kept);
   };
+  for (const stored of isRegularRun ? headcounts.values() : []) {
+    const ended = withHistoryEnded(stored, nowMs);
+    hasChanged ||= ended !== stored;
+    headcounts.set(stored.name, ended);
+  }
   for (const input of state.inputs) {
     const stored = headcounts.get(input.name);
     if (stored !== undefined && stored.isOfAddedNames !== kindOfCount(site, input.name).isOfAddedNames) {
@@ -220,13 +233,14 @@ const updated = (
       const fresh = { name: allNodes, count: present };
       if (old === undefined) return fresh;
       const hasLostRows = mayHaveLostRows(site, node, findings);
+      const isHoldOver = old.isHeld === true && !hasLostRows;
       const isApplied =
         (site.puppetDbProblem === undefined && isCompiledAfter(state, site.inactiveListedAtMs)) ||
-        (old.isHeld === true && !hasLostRows);
+        (isHoldOver && isRegularRun);
       // Between runs the count stays, or each new node would cause a write for every other.
       if (run === 'ended' && (isApplied || present >= old.count)) return fresh;
       // These nodes may have left after the compilation, as the first of many.
-      if (run === 'ended' && afterChange(old, present, nowMs).isHeld === undefined)
+      if (run === 'ended' && (isHoldOver || afterChange(old, present, nowMs).isHeld === undefined))
         return { ...fresh, peak: { count: old.count, untilMs: nowMs + lossWindowMs } };
       if (hasLostRows) return afterChange(old, present, nowMs);
       return old.isHeld ? { name: allNodes, count: old.count, peak: recentPeak(old, nowMs) } : old;

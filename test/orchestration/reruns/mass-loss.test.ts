@@ -121,6 +121,21 @@ describe.each(Object.entries(kinds))('members that are %s', (_, membersOf) => {
     },
   );
 
+  test('after a regular run during a hold, an earlier loss no longer counts', () => {
+    const { site, add, remove } = membersOf(20);
+    remove(...names('web', 20).slice(10));
+    site.pass(30);
+    remove(...names('web', 10));
+    site.pass(120);
+    site.run('lb1');
+    site.pass(1);
+    add(...names('web', 10));
+    site.pass(5);
+    remove('web1', 'web2');
+    site.pass(60);
+    expect([site.isUpToDate('lb1'), codesOf(site)]).toEqual([true, ['current']]);
+  });
+
   test.each([1, 2, 5])('retiring one of %i is fast', (count) => {
     const { site, remove } = membersOf(count);
     remove('web1');
@@ -152,6 +167,22 @@ test('an empty PuppetDB is held even if each input had only one producer', () =>
   site.pass(600);
   expect(site.reruns).toEqual([]);
   expect(site.report('lb1')?.detail).toContain('PuppetDB has 0 of its 2 active nodes left');
+});
+
+test('nodes that leave PuppetDB during a rerun count towards a later loss, even if they were most of them', () => {
+  const site = new ModelSite();
+  for (const node of names('web', 20)) site.export(node, node === 'web1' ? 'Member' : 'Other', '80');
+  site.export('db', 'Database', '5432');
+  site.add('lb1', { collects: ['Member', 'Database'] });
+  site.pass(120);
+  site.deactivate('db');
+  site.pass(5);
+  expect([...site.running.keys()]).toEqual(['lb1']);
+  site.deactivate(...names('web', 20).slice(8));
+  site.pass(30);
+  site.deactivate(...names('web', 4));
+  site.pass(60);
+  expect([site.reruns.length, site.report('lb1')?.code]).toEqual([1, 'mass_loss']);
 });
 
 test('a compilation that fails during the outage does not make the node forget its members', () => {
