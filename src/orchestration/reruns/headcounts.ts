@@ -234,9 +234,7 @@ const updated = (
       if (old === undefined) return fresh;
       const hasLostRows = mayHaveLostRows(site, node, findings);
       const isHoldOver = old.isHeld === true && !hasLostRows;
-      const isApplied =
-        (site.puppetDbProblem === undefined && isCompiledAfter(state, site.inactiveListedAtMs)) ||
-        (isHoldOver && isRegularRun);
+      const isApplied = site.puppetDbProblem === undefined && isCompiledAfter(state, site.inactiveListedAtMs);
       // Between runs the count stays, or each new node would cause a write for every other.
       if (run === 'ended' && (isApplied || present >= old.count)) return fresh;
       // These nodes may have left after the compilation, as the first of many.
@@ -274,17 +272,20 @@ export const headcountsAfterRun = (
     state.inputs.flatMap(({ kind, name }) => (kind === 'question' ? [name, allNodes] : name)),
   );
   const isRerun = rerunAt(state, state.run.atMs) !== undefined;
+  const findings = unappliedFindings(site, node, state);
   const headcounts = (state.headcounts ?? [])
     .filter(({ name }) => names.has(name))
     .map(({ duringRun = 0, ...old }): Headcount => {
       const { name, isHeld, heldAtMs, isOfAddedNames } = old;
       // While the service is down, the producers may have returned unseen. Only the run's digest then shows that it has applied the loss.
       const isWatched = site.puppetDbProblem === undefined || (name !== allNodes && !site.answers.has(name));
-      if (isWatched && isCompiledAfter(state, heldAtMs)) return { name, count: duringRun, isOfAddedNames };
+      const hasAppliedLoss =
+        (isWatched && isCompiledAfter(state, heldAtMs)) ||
+        (name === allNodes && isHeld === true && !isRerun && !mayHaveLostRows(site, node, findings));
+      if (hasAppliedLoss) return { name, count: duringRun, isOfAddedNames };
       const count = Math.max(old.count, duringRun);
       return isRerun || isHeld ? { ...old, count } : { name, count, isOfAddedNames };
     });
-  const findings = unappliedFindings(site, node, state);
   return updated(site, { node, state: { ...state, headcounts }, findings, run: 'ended' }, nowMs);
 };
 

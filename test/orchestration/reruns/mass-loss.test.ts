@@ -185,6 +185,52 @@ test('nodes that leave PuppetDB during a rerun count towards a later loss, even 
   expect([site.reruns.length, site.report('lb1')?.code]).toEqual([1, 'mass_loss']);
 });
 
+test.each([
+  ['before it', 0],
+  ['during the rerun before it', 5],
+])('nodes that leave PuppetDB during a regular run count, although it ends a hold from %s', (_, seconds) => {
+  const site = pool(4, 1);
+  const others = names('other', 36);
+  for (const node of others) site.export(node, 'Other', '1');
+  site.run('lb1');
+  site.pass(120);
+  site.deactivate('web1');
+  site.pass(seconds);
+  site.deactivate(...others.slice(15));
+  site.pass(30);
+  site.deactivate('web2');
+  site.run('lb1');
+  site.pass(3);
+  site.deactivate(...others.slice(8, 15));
+  site.pass(30);
+  expect(codesOf(site)).toEqual(['current']);
+  site.deactivate('web3', ...others.slice(4, 8));
+  site.pass(120);
+  expect(site.report('lb1')?.detail).toContain('PuppetDB has 6 of its 18 active nodes left');
+});
+
+test.each([0, 1])('PuppetDB is compared with the last run, if %i more leave during a rerun', (count) => {
+  const site = pool(4, 1);
+  const others = names('other', 21);
+  for (const node of others) site.export(node, 'Other', '1');
+  site.run('lb1');
+  for (const at of [0, 4, 8]) {
+    site.pass(700);
+    site.deactivate(...others.slice(at, at + 4));
+  }
+  site.pass(700);
+  site.deactivate('web1');
+  site.pass(5);
+  site.deactivate(...others.slice(12, 12 + count));
+  site.pass(60);
+  site.deactivate('web2');
+  site.pass(60);
+  expect([site.reruns.length, codesOf(site)]).toEqual([1, ['mass_loss']]);
+  site.run('lb1');
+  site.pass(60);
+  expect(codesOf(site)).toEqual(['current']);
+});
+
 test('a compilation that fails during the outage does not make the node forget its members', () => {
   const site = pool(5, 1);
   const inputs = [{ question: 'Member', label: 'Member <<| |>>', encrypted: '', digest: -1 }];
