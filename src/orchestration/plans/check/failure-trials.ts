@@ -16,6 +16,7 @@ import { failureText, type Trial } from './failure-text.ts';
 import { failureLimitsOf, trimmedPlan } from './fold.ts';
 import { reportedNamesOf } from './loop-steps.ts';
 import { Simulation, type Job, type Snapshot } from './simulation.ts';
+import { couldSlowNodeMatter, slowSetsOf } from './slow-nodes.ts';
 import { afterSuccessOf, trialRun, type Timing, type TrialRun } from './trial-runs.ts';
 import type { KnownValues } from './values.ts';
 import { waysToFail } from './ways-to-fail.ts';
@@ -40,6 +41,7 @@ interface FailureTrials {
 interface Pace {
   readonly simulation: Simulation;
   readonly timing: Timing;
+  readonly slowJobs?: readonly Job[];
 }
 
 /** A simulated run, as the starting point for the failure of a later step. */
@@ -123,11 +125,10 @@ const failingSetsOf = (
   jobs: readonly Job[],
   laterSteps: readonly Step[],
   openTargetsOf: OpenTargets,
+  laterLimits: readonly number[],
 ): readonly (readonly Job[])[] => {
   const { failuresMaxToSucceed: tolerated } = limitsOf(step);
   const fewest = tolerated < jobs.length ? tolerated + 1 : 1;
-  // A condition can hold only between these extremes, when some later steps tolerate the failures and others do not.
-  const laterLimits = laterSteps.some(({ when }) => when.length > 0) ? failureLimitsOf(laterSteps) : [];
   const counts = [fewest, ...laterLimits.map((limit) => limit + 1).filter((count) => count > fewest)];
   const targetLists = laterSteps.flatMap((later) => [later.targets, openTargetsOf(later)]);
   const laterTargets = [...new Map(targetLists.map((targets) => [targets.join(), targets])).values()].map(
@@ -186,16 +187,14 @@ class Trials {
   }
 
   #run(failingJobs: readonly Job[], pace: Pace, isTimeOver: () => boolean): TrialRun | undefined {
-    const { simulation, timing } = pace;
+    const { simulation, timing, slowJobs = [] } = pace;
     // Without failing jobs, the timing makes no difference.
-    const samePace = this.#paces.findIndex((one) =>
-      failingJobs.length === 0 ? one.simulation === simulation : one === pace,
-    );
-    const key = `${samePace}:${keyOf(failingJobs)}`;
+    const order = failingJobs.length === 0 ? '' : `${timing}:${keyOf(slowJobs)}`;
+    const key = `${simulation === this.simulation}:${order}:${keyOf(failingJobs)}`;
     const known = this.#runs.get(key);
     if (known !== undefined) return known;
     const from = this.#stateBefore(failingJobs, pace, isTimeOver);
-    const run = from && trialRun(simulation, { from, failingJobs, timing }, isTimeOver);
+    const run = from && trialRun(simulation, { from, failingJobs, timing, slowJobs }, isTimeOver);
     if (run === undefined) return undefined;
     this.#runs.set(key, run);
     if (pace.simulation === this.simulation) this.baselines.push({ failingJobs, run });
@@ -294,31 +293,45 @@ class Trials {
   ): readonly Trial[] | undefined {
     const peers = this.peersOf(step);
     const canFail = limitsOf(step).failuresMaxToSucceed < jobs.length;
-    const failingSets = failingSetsOf(step, jobs, peers.slice(peers.indexOf(step) + 1), (later) =>
-      later.targets.filter((node) => this.#settled.get(later.name)?.has(node) !== true),
-    );
+    const laterSteps = peers.slice(peers.indexOf(step) + 1);
+    const openTargetsOf: OpenTargets = (later) =>
+      later.targets.filter((node) => this.#settled.get(later.name)?.has(node) !== true);
+    const failingSets = (laterLimits: readonly number[]): readonly (readonly Job[])[] =>
+      failingSetsOf(step, jobs, laterSteps, openTargetsOf, laterLimits);
     const trials: Trial[] = [];
-    for (const { failingJobs: earlierFailures } of baselines)
-      for (const pace of this.#paces)
-        for (const failing of failingSets) {
-          const baseline = this.#run(earlierFailures, pace, isTimeOver);
-          const run = this.#run([...earlierFailures, ...failing.flatMap(failingFor)], pace, isTimeOver);
-          if (baseline === undefined || run === undefined) return undefined;
-          const failedInLoop = isLoop(step) ? this.#nodesFailedIn(step, run) : undefined;
-          const failedNodes = new Set(
-            failing
-              .filter((job) => failingFor(job).some(({ offset }) => run.started.has(offset)))
-              .map(({ node }) => node)
-              .filter((node) => failedInLoop?.has(node) ?? true),
-          );
-          const hasFailed =
-            failedNodes.size > 0 && (!canFail || (run.endings.get(step.name) ?? 'failed') === 'failed');
-          // Only the plan with its own limits shows whether it gets stuck.
-          if (!hasFailed || (run.outcome === 'stuck' && pace.simulation !== this.simulation)) continue;
-          const trial = { baseline, run, stepsOnFailedNodes: this.#stepsOn(failedNodes, run) };
-          trials.push(step.iteration === undefined ? trial : withinIteration(trial, peers));
-        }
-    return trials;
+    /** False if the time is over first. */
+    const addTrials = (pace: Pace, failing: readonly Job[], slow: readonly Job[] = []): boolean => {
+      for (const { failingJobs: earlierFailures } of baselines) {
+        const baseline = this.#run(earlierFailures, pace, isTimeOver);
+        const failingJobs = [...earlierFailures, ...failing.flatMap(failingFor)];
+        const run = this.#run(failingJobs, { ...pace, slowJobs: slow.flatMap(failingFor) }, isTimeOver);
+        if (baseline === undefined || run === undefined) return false;
+        const failedInLoop = isLoop(step) ? this.#nodesFailedIn(step, run) : undefined;
+        const failedNodes = new Set(
+          failing
+            .filter((job) => failingFor(job).some(({ offset }) => run.started.has(offset)))
+            .map(({ node }) => node)
+            .filter((node) => failedInLoop?.has(node) ?? true),
+        );
+        const hasFailed =
+          failedNodes.size > 0 && (!canFail || (run.endings.get(step.name) ?? 'failed') === 'failed');
+        // Only the plan with its own limits shows whether it gets stuck.
+        if (!hasFailed || (run.outcome === 'stuck' && pace.simulation !== this.simulation)) continue;
+        trials.push({ baseline, run, stepsOnFailedNodes: this.#stepsOn(failedNodes, run) });
+      }
+      return true;
+    };
+    const laterLimits = failureLimitsOf(laterSteps);
+    // A condition can hold only between the extremes, when some later steps tolerate the failures and others do not.
+    const usualSets = failingSets(laterSteps.some(({ when }) => when.length > 0) ? laterLimits : []);
+    for (const pace of this.#paces)
+      for (const failing of usualSets) if (!addTrials(pace, failing)) return undefined;
+    const runs = trials.map(({ run }) => run);
+    const loosestPace = this.#paces.at(-1) ?? this.#paces[0];
+    for (const failing of couldSlowNodeMatter(laterSteps, runs) ? failingSets(laterLimits) : [])
+      for (const slow of slowSetsOf(jobs, failing, laterSteps))
+        if (!addTrials(loosestPace, failing, slow)) return undefined;
+    return step.iteration === undefined ? trials : trials.map((trial) => withinIteration(trial, peers));
   }
 
   /** A step that fails the node need not have started: a caught failure may have caused it to be skipped. */

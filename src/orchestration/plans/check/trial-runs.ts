@@ -87,20 +87,26 @@ export const afterSuccessOf = (simulation: Simulation, jobs: readonly Job[]): Sn
     ]),
   );
 
+interface TrialSettings {
+  readonly from: Snapshot;
+  readonly failingJobs: readonly Job[];
+  readonly timing: Timing;
+  /** These end only when nothing else can move. */
+  readonly slowJobs: readonly Job[];
+}
+
 /** Continues the run that has reached `from`. Undefined if the time is over first. */
 export const trialRun = (
   simulation: Simulation,
-  {
-    from,
-    failingJobs,
-    timing,
-  }: { readonly from: Snapshot; readonly failingJobs: readonly Job[]; readonly timing: Timing },
+  { from, failingJobs, timing, slowJobs }: TrialSettings,
   isTimeOver: () => boolean,
 ): TrialRun | undefined => {
   const failingOffsets = new Set(failingJobs.map(({ offset }) => offset));
   const failingNodes = new Set(failingJobs.map(({ node }) => node));
   const mustFail = ({ offset }: Job): boolean => failingOffsets.has(offset);
+  const slowOffsets = new Set(slowJobs.map(({ offset }) => offset));
   const rankOf = (job: Job): number => {
+    if (slowOffsets.has(job.offset)) return Infinity;
     const lead = Number(mustFail(job)) + Number(failingNodes.has(job.node));
     return timing === 'early' ? -lead : lead;
   };

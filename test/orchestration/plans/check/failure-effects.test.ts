@@ -359,6 +359,28 @@ test('failures that are spread over tiers can be tolerated by the step of each',
   expectAgreement(model, plan.steps[0] as Step, failedNodes, sentencesOf(plan).get('s0') ?? '');
 });
 
+test.each([
+  { limit: undefined, targets: [...tier('web', 10), 'lb'], tolerated: 1 },
+  { limit: 3, targets: [...tier('web', 10), 'lb'], tolerated: 1 },
+  { limit: undefined, targets: ['web9', 'lb'], tolerated: 0 },
+])('a step that a failure releases can start while a slow node keeps the failed step open: %#', (one) => {
+  const nodes = tier('web', 10);
+  const plan = planOf(
+    stepOf('s1', nodes, one.limit === undefined ? {} : { maxFailures: one.limit }),
+    stepOf('s2', nodes, { require: ['s1'], maxFailures: 0 }),
+    stepOf('s3', ['mon'], { when: [{ steps: ['s2'], is: 'ok' }] }),
+    stepOf('s4', one.targets, { require: ['s1'], after: ['s3'], maxFailures: one.tolerated }),
+  );
+  const model = new ModelRun({ plan, noop: false, skip: [] });
+  const failedNodes = nodes.slice(0, (one.limit ?? 0) + 1);
+  for (const node of ['web0', ...nodes.slice(1).toReversed()]) {
+    model.go();
+    model.end(`${node}/s1.1`, failedNodes.includes(node) ? 'failed' : 'changed');
+  }
+  expect(nodesThatRan(model, plan.steps[3] as Step)).toContain('web9');
+  expect(claimsOf(sentencesOf(plan).get('s1') ?? '').get('s4')).toBe('can still run on other nodes');
+});
+
 test('so it does for limits that are lowered to simulate them', { timeout }, () => {
   const limited = fc.record({
     tiers: fc.subarray([tier('db', 2), tier('web', 14), tier('app', 20)], { minLength: 1 }),
