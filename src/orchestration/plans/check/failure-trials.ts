@@ -16,7 +16,7 @@ import { failureText, type Trial } from './failure-text.ts';
 import { failureLimitsOf, trimmedPlan } from './fold.ts';
 import { reportedNamesOf } from './loop-steps.ts';
 import { Simulation, type Job, type Snapshot } from './simulation.ts';
-import { couldSlowNodeMatter, slowSetsOf } from './slow-nodes.ts';
+import { releasingLimitsOf, slowSetsOf, stepsForSlowNodes } from './slow-nodes.ts';
 import { afterSuccessOf, trialRun, type Timing, type TrialRun } from './trial-runs.ts';
 import type { KnownValues } from './values.ts';
 import { waysToFail } from './ways-to-fail.ts';
@@ -296,8 +296,6 @@ class Trials {
     const laterSteps = peers.slice(peers.indexOf(step) + 1);
     const openTargetsOf: OpenTargets = (later) =>
       later.targets.filter((node) => this.#settled.get(later.name)?.has(node) !== true);
-    const failingSets = (laterLimits: readonly number[]): readonly (readonly Job[])[] =>
-      failingSetsOf(step, jobs, laterSteps, openTargetsOf, laterLimits);
     const trials: Trial[] = [];
     /** False if the time is over first. */
     const addTrials = (pace: Pace, failing: readonly Job[], slow: readonly Job[] = []): boolean => {
@@ -321,16 +319,18 @@ class Trials {
       }
       return true;
     };
-    const laterLimits = failureLimitsOf(laterSteps);
     // A condition can hold only between the extremes, when some later steps tolerate the failures and others do not.
-    const usualSets = failingSets(laterSteps.some(({ when }) => when.length > 0) ? laterLimits : []);
+    const laterLimits = laterSteps.some(({ when }) => when.length > 0) ? failureLimitsOf(laterSteps) : [];
+    const usualSets = failingSetsOf(step, jobs, laterSteps, openTargetsOf, laterLimits);
     for (const pace of this.#paces)
       for (const failing of usualSets) if (!addTrials(pace, failing)) return undefined;
     const runs = trials.map(({ run }) => run);
+    const racing = stepsForSlowNodes(step, laterSteps, runs);
     const loosestPace = this.#paces.at(-1) ?? this.#paces[0];
-    for (const failing of couldSlowNodeMatter(laterSteps, runs) ? failingSets(laterLimits) : [])
-      for (const slow of slowSetsOf(jobs, failing, laterSteps))
-        if (!addTrials(loosestPace, failing, slow)) return undefined;
+    if (racing.length > 0)
+      for (const failing of failingSetsOf(step, jobs, racing, openTargetsOf, releasingLimitsOf(step, racing)))
+        for (const slow of slowSetsOf(step, racing, { jobs, failing }))
+          if (!addTrials(loosestPace, failing, slow)) return undefined;
     return step.iteration === undefined ? trials : trials.map((trial) => withinIteration(trial, peers));
   }
 

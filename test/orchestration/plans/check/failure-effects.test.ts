@@ -381,6 +381,42 @@ test.each([
   expect(claimsOf(sentencesOf(plan).get('s1') ?? '').get('s4')).toBe('can still run on other nodes');
 });
 
+test('so can a step that several failures release together', () => {
+  const plan = planOf(
+    stepOf('s1', tier('web', 4), { maxFailures: 2 }),
+    stepOf('s2', ['web0', 'web1'], { require: ['s1'] }),
+    stepOf('s3', ['web3', 'lb'], { require: ['s1'], after: ['s2'], maxFailures: 0 }),
+  );
+  const model = new ModelRun({ plan, noop: false, skip: [] });
+  for (const node of ['web0', 'web1', 'web3', 'web2']) {
+    model.go();
+    model.end(`${node}/s1.1`, node === 'web3' ? 'changed' : 'failed');
+  }
+  expect(nodesThatRan(model, plan.steps[2] as Step)).toEqual(['web3']);
+  expect(claimsOf(sentencesOf(plan).get('s1') ?? '').get('s3')).toBe('can still run on other nodes');
+});
+
+test('a step that catches its errors does not multiply the rounds of a plan for many roles', () => {
+  const roles = Array.from({ length: 6 }, (_, index) => tier(`role${index}-`, 20 * (index + 1)));
+  const roundsOf = (catchErrors: boolean): number => {
+    const { steps } = inSequence(
+      [roles.flat(), { maxFailures: 20 }],
+      [roles.flat(), { maxFailures: 20 }],
+      [['mon'], { catchErrors }],
+      ...roles.flatMap((nodes) => [[nodes, { maxFailures: nodes.length / 10 }], [nodes]] as const),
+    );
+    const compiled = steps.map((step) =>
+      catchErrors && step.require.includes('s2')
+        ? { ...step, require: step.require.filter((name) => name !== 's2'), after: ['s2'] }
+        : step,
+    );
+    let rounds = 0;
+    runPreview({ plan: planOf(...compiled), noop: false, skip: [] }, () => (rounds += 1) / 1000);
+    return rounds;
+  };
+  expect(roundsOf(true)).toBeLessThan(2 * roundsOf(false));
+});
+
 test('so it does for limits that are lowered to simulate them', { timeout }, () => {
   const limited = fc.record({
     tiers: fc.subarray([tier('db', 2), tier('web', 14), tier('app', 20)], { minLength: 1 }),
