@@ -372,10 +372,10 @@ test.each([
     stepOf('s4', one.targets, { require: ['s1'], after: ['s3'], maxFailures: one.tolerated }),
   );
   const model = new ModelRun({ plan, noop: false, skip: [] });
-  const failedNodes = nodes.slice(0, (one.limit ?? 0) + 1);
+  const failedNodes = new Set(nodes.slice(0, (one.limit ?? 0) + 1));
   for (const node of ['web0', ...nodes.slice(1).toReversed()]) {
     model.go();
-    model.end(`${node}/s1.1`, failedNodes.includes(node) ? 'failed' : 'changed');
+    model.end(`${node}/s1.1`, failedNodes.has(node) ? 'failed' : 'changed');
   }
   expect(nodesThatRan(model, plan.steps[3] as Step)).toContain('web9');
   expect(claimsOf(sentencesOf(plan).get('s1') ?? '').get('s4')).toBe('can still run on other nodes');
