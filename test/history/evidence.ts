@@ -15,6 +15,8 @@ export interface Tolerances {
   readonly lateSlackMs: number;
   /** How long a message may be under way between a program and a working cluster, with retries. */
   readonly deliveryMs: number;
+  /** How much later than any client a working server may learn of a write. Default: `deliveryMs`. */
+  readonly lagMs?: number;
   /** Whether the store may have been more than half full, so that it deleted expired keys. */
   readonly mayEvict?: boolean;
   /** Limits the search for an order of one key's operations. */

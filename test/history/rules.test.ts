@@ -209,7 +209,22 @@ const cases: Readonly<
     [
       'the value was replaced in time',
       [put(0, lease), put(1100, nextLease), subscription(0, [expiry(1500, lease)])],
-      [put(0, lease), put(900, nextLease), subscription(0, [expiry(1500, lease)])],
+      [put(0, lease), put(800, nextLease), subscription(0, [expiry(1500, lease)])],
+    ],
+    [
+      'a lagging server may push the expiry before a replacement at the last moment',
+      [put(0, lease), put(950, nextLease), subscription(0, [expiry(1500, lease)])],
+      [put(0, lease), put(950, nextLease), subscription(0, [expiry(990, lease)])],
+    ],
+    [
+      'a server may lag during a fault',
+      [put(0, lease), put(500, nextLease), fault(400, 1400, false), subscription(0, [expiry(1400, lease)])],
+      [put(0, lease), put(500, nextLease), fault(100, 200, false), subscription(0, [expiry(1400, lease)])],
+    ],
+    [
+      'a list may miss only a replacement that came while it waited',
+      [put(0, lease), put(900, nextLease), { ...staleExpiry(1200, lease), how: 'list', callMs: 850 }],
+      [put(0, lease), put(800, nextLease), { ...staleExpiry(1200, lease), how: 'list', callMs: 850 }],
     ],
     [
       'a stale read may miss the replacement, but not shorten the TTL',
@@ -218,8 +233,8 @@ const cases: Readonly<
     ],
     [
       'its replacement is still valid',
-      [put(0, lease), put(900, nextLease), subscription(0, [expiry(1900, lease)])],
-      [put(0, lease), put(900, nextLease), subscription(0, [expiry(1800, lease)])],
+      [put(0, lease), put(800, nextLease), subscription(0, [expiry(1800, lease)])],
+      [put(0, lease), put(800, nextLease), subscription(0, [expiry(1700, lease)])],
     ],
     [
       'the TTL has not ended',

@@ -508,6 +508,7 @@ export class World {
       answers: this.#answers,
       clusterMs: server.inspect().clusterMs,
       revision: () => server.inspect().store.revision,
+      loggedMs: () => server.inspect().store.timeMs,
     });
     return {
       asked: (requests) => {

@@ -109,7 +109,7 @@ export class Recorder {
     return seen;
   }
 
-  /** Also records each future that is listed in full as a read, so that it must be linearizable. */
+  /** Also records each future that is listed in full as a read, so that it must be linearizable. An expiry may be one by the clock alone. */
   async list(pattern: string, limit = 100): Promise<void> {
     const { history, nowMs } = this.stage;
     for (let after: string | undefined = ''; after !== undefined;) {
@@ -122,7 +122,7 @@ export class Recorder {
       });
       const asked = { client: this.id, callMs, returnMs: nowMs() };
       history.push({ ...asked, kind: 'read', how: 'list', pattern, after, next, output: futuresOf(futures) });
-      for (const future of futures.filter(({ sensitive }) => !sensitive))
+      for (const future of futures.filter(({ sensitive, state }) => !sensitive && state !== 'expired'))
         history.push({ ...asked, kind: 'get', key: future.key, output: seenOf(future) });
       after = next;
     }

@@ -1,6 +1,7 @@
 /** The programs of a small site: a registry of services, settings that change in batches, flags, locks, and all their readers. */
 import { deleteOperation, touchOperation, type Client, type Operation } from '../../src/client/index.ts';
 import type { Rule } from '../history/index.ts';
+import { readBesideBriefKey } from './brief-key.ts';
 import { followMirror, followSubscription, listenThenAsk, type Follower } from './followers.ts';
 import { Recorder, type Stage } from './recorder.ts';
 import { Registry, type RegistryOptions } from './registry.ts';
@@ -77,7 +78,7 @@ export class Site {
   readonly #writer: Recorder;
   readonly #registry: Registry;
   readonly #keys: Readonly<
-    Record<'services' | 'settings' | 'flags' | 'address' | 'question' | 'primary', string>
+    Record<'services' | 'settings' | 'flags' | 'address' | 'question' | 'brief' | 'primary', string>
   >;
   /** The programs that finish by themselves when the run is over. */
   readonly #running = new Set<Promise<unknown>>();
@@ -101,6 +102,7 @@ export class Site {
       flags: `${shared}/flags`,
       address: `${shared}/address`,
       question: `${shared}/question`,
+      brief: `${shared}/brief`,
       primary: `${own}/primary`,
     };
     this.#registry = new Registry(this.#writer, this.#keys.services, options);
@@ -182,6 +184,7 @@ export class Site {
       this.visits += 1;
     });
     this.#repeat(2000, () => reader.list(`${settings}/**`, 5));
+    this.#repeat(5000, () => readBesideBriefKey(this.#stage, this.#options.writer, this.#keys.brief));
     this.#followAddress(reader).catch(onError);
     for (const recorder of pinned.map((client) => this.#recorder(client)))
       this.#repeat(300, () =>

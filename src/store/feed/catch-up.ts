@@ -7,7 +7,6 @@
  *
  * A pass cannot send a replaced value whose TTL has ended, and must not report its key as expired. It skips the key, and leaves the exact
  * state and `caughtUp` to the next pass. See `skippingPassesMax` for a reader whose passes all take that long.
- * It skips an undecided key (`isUndecided`) too, and the exact state then waits for that key's next change.
  */
 import assert from 'node:assert/strict';
 import { skippingPassesMax, type SharedChange } from '../../protocol/index.ts';
@@ -21,18 +20,6 @@ import type { ChangesPage } from '../state/index.ts';
 import { shownAt } from './shown.ts';
 import type { FeedEvent, FeedSource } from './types.ts';
 import type { Work } from './work.ts';
-
-/**
- * Whether a reader whose passes all end without an exact state has some version of every key. A pass that sends the latest values gives it
- * all but the undecided ones, so only these are waited for: other keys may become undecided in every later pass.
- */
-const hasAllKeysInexactly = ({ undecidedKeys }: Subscription, progress: CatchUpProgress): boolean => {
-  if (progress.inexactPasses < skippingPassesMax) return false;
-  progress.owedKeys = (progress.owedKeys ?? [...(undecidedKeys ?? [])]).filter((key) =>
-    undecidedKeys?.has(key),
-  );
-  return progress.owedKeys.length === 0;
-};
 
 /** Advances lagging subscriptions, one bounded page at a time. */
 export class CatchUp {
@@ -77,15 +64,13 @@ export class CatchUp {
     const bytes = flowControl.outstanding - unsentBytesBefore;
     // The budget is charged one unit for this call, and one for each change.
     work.spend(1 + toSend.length, bytes);
-    // The next change of an undecided key may not exist yet.
-    const exactFrom = Math.max(progress.exactFrom, subscription.undecidedKeys === undefined ? 0 : target + 1);
-    const isExact = endsPass && target >= exactFrom;
-    const hasAllKeys = isExact || (endsPass && hasAllKeysInexactly(subscription, progress));
+    const isExact = endsPass && target >= progress.exactFrom;
+    const hasAllKeys = isExact || (endsPass && progress.inexactPasses >= skippingPassesMax);
     if (endsPass) progress.inexactPasses = isExact ? 0 : progress.inexactPasses + 1;
-    const caughtUp = hasAllKeys && !subscription.hasReportedCaughtUp;
+    const caughtUp = hasAllKeys && !progress.hasReportedCaughtUp;
     const mustReportEnd = caughtUp || (hasAllKeys && progress.hasReportedPass);
     if (toSend.length === 0 && !mustReportEnd) return;
-    if (caughtUp) subscription.reportsCaughtUp();
+    progress.hasReportedCaughtUp ||= caughtUp;
     progress.hasReportedPass = !isExact;
     const push: FeedEvent = {
       kind: 'push',
@@ -97,7 +82,7 @@ export class CatchUp {
       caughtUp,
       bytes,
     };
-    const catchingUpTo = endsPass && !hasAllKeys ? exactFrom : target;
+    const catchingUpTo = endsPass && !hasAllKeys ? progress.exactFrom : target;
     work.events.push(isExact ? push : { ...push, catchingUpTo });
   }
 
@@ -152,16 +137,11 @@ export class CatchUp {
       // A client that started without data at revision `base` never saw the keys that were deleted before that.
       if (change.kind === 'deleted' && change.revision <= progress.base) continue;
       const freshFuture = change.kind === 'future' ? shownAt(change.future, source, work.nowMs) : undefined;
-      if (freshFuture === 'undecided') {
-        subscription.skipUndecided(change.key);
-        continue;
-      }
       if (freshFuture !== undefined && freshFuture.revision > change.revision) {
         progress.exactFrom = Math.max(progress.exactFrom, freshFuture.revision);
         if (progress.inexactPasses < skippingPassesMax) continue;
       }
       const shared = this.#encodings.of(change, freshFuture);
-      subscription.sends(change.key);
       toSend.push(shared);
       revisionBytes += shared.encoded.length;
     }

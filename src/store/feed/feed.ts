@@ -54,9 +54,6 @@ const subscribedPatternsOf = (
   };
 };
 
-const hasUndecidedKeys = (request: FeedRequest): boolean =>
-  request instanceof Subscription && request.undecidedKeys !== undefined;
-
 /** An admission queues one change for one subscription, and takes 0.1–0.3 µs. This limit keeps an iteration to a few milliseconds. */
 const defaultDeliveriesPerTakeMax = 16_384;
 
@@ -165,7 +162,6 @@ export class Feed {
 
   /**
    * Registers a subscription. The answer is the position at which the subscription starts. Pushes follow until it is cancelled or ended.
-   * Before a subscription resumes, the source must have recorded all expiries that were due when the client asked.
    */
   subscribe({ gateway, connection: connectionId, request, patterns, within, start }: SubscribeRequest): void {
     const connection = this.#connections.findOrMake(gateway, connectionId);
@@ -258,17 +254,21 @@ export class Feed {
   replaceSource(source: FeedSource): void {
     const sameHistory = source.clusterId === this.#source.clusterId && source.epoch === this.#source.epoch;
     this.#source = source;
-    this.#waits.reevaluateAll();
-    this.#patternWaits.restart();
+    this.recheckAwaits();
     this.#subscriptions.sourceReplaced(source, sameHistory);
   }
 
-  /** Whether the feed has changes for a subscription of the connection, or its end, that were not taken yet, or has skipped one. */
+  /** Call it if keys may have got values without a call of `changed`. */
+  recheckAwaits(): void {
+    this.#waits.reevaluateAll();
+    this.#patternWaits.restart();
+  }
+
+  /** Whether the feed has changes for a subscription of the connection, or its end, that were not taken yet. */
   behind(gateway: number, connectionId: number): boolean {
     const connection = this.#connections.find(gateway, connectionId);
     // A client that does not know that its subscription has ended would apply a heartbeat to it, and resume after changes that it never got.
     if (connection !== undefined && this.#notices.hasFinal(connection)) return true;
-    if (connection?.requests().some(hasUndecidedKeys) === true) return true;
     const flow = connection?.flow;
     // `flushing` has the subscriptions with queued changes, and `lagging` those that are still catching up.
     return flow !== undefined && flow.flushing.length + flow.lagging.length > 0;

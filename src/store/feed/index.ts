@@ -27,5 +27,4 @@ export type {
   SubscribeRequest,
   Waiting,
 } from './types.ts';
-export { isUndecided } from './shown.ts';
 export { isAhead } from './subscription.ts';

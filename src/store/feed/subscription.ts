@@ -92,8 +92,8 @@ export interface CatchUpProgress {
   inexactPasses: number;
   /** Whether the client has been notified of a pass in progress, and must therefore be notified when it finishes. */
   hasReportedPass: boolean;
-  /** The keys that were undecided when the subscription gave up waiting for an exact state. The client may never have had them. */
-  owedKeys: readonly string[] | undefined;
+  /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
+  hasReportedCaughtUp: boolean;
   /** The subscription's `texts` and `within`, parsed when they are first needed. */
   patterns: readonly Pattern[] | undefined;
   within: readonly (Pattern | undefined)[] | undefined;
@@ -101,13 +101,13 @@ export interface CatchUpProgress {
   manyKeys: boolean;
 }
 
-const startCatchUp = (base: number): CatchUpProgress => ({
+const startCatchUp = (base: number, hasReportedCaughtUp: boolean): CatchUpProgress => ({
   base,
   pin: undefined,
   exactFrom: 0,
   inexactPasses: 0,
   hasReportedPass: false,
-  owedKeys: undefined,
+  hasReportedCaughtUp,
   patterns: undefined,
   within: undefined,
   manyKeys: false,
@@ -150,8 +150,6 @@ export interface FeedRequest {
   end(): void;
 }
 
-type Stage = 'starting' | 'caught_up' | 'over';
-
 /**
  * One subscription. It is either live and gets its changes as they happen, or it lags and reads on from its cursor, a
  * slice at a time, when its connection has room.
@@ -167,8 +165,7 @@ export class Subscription implements FeedRequest {
   /** A single pattern without `within`, the usual case, is stored as text alone. It is parsed when it is needed. */
   readonly #patterns: string | SubscribedPatterns;
   cursor: number;
-  /** One field, because each costs an idle subscription 8 bytes. */
-  #stage: Stage | { stage: Stage; readonly undecidedKeys: Set<string> } = 'starting';
+  over = false;
   /** The progress of catching up. `undefined` if the subscription is live. */
   catchUpProgress: CatchUpProgress | undefined;
   pending: PendingChanges | undefined;
@@ -179,7 +176,7 @@ export class Subscription implements FeedRequest {
     const { texts, within } = subscribed;
     this.#patterns = typeof texts === 'string' && within === undefined ? texts : subscribed;
     this.cursor = origin.cursor;
-    this.catchUpProgress = startCatchUp(origin.base);
+    this.catchUpProgress = startCatchUp(origin.base, /* hasReportedCaughtUp */ false);
     this.pending = undefined;
   }
 
@@ -193,41 +190,9 @@ export class Subscription implements FeedRequest {
     return typeof this.#patterns === 'string' ? undefined : this.#patterns.within;
   }
 
-  get over(): boolean {
-    return this.#stage === 'over';
-  }
-
   end(): void {
-    this.#stage = 'over';
+    this.over = true;
     this.releasePin();
-  }
-
-  /** Whether the client was notified that it has the initial state. That happens only once, even if it falls behind again. */
-  get hasReportedCaughtUp(): boolean {
-    return (typeof this.#stage === 'string' ? this.#stage : this.#stage.stage) !== 'starting';
-  }
-
-  reportsCaughtUp(): void {
-    if (typeof this.#stage !== 'string') this.#stage.stage = 'caught_up';
-    else if (this.#stage === 'starting') this.#stage = 'caught_up';
-  }
-
-  /** The keys whose last change was skipped, because they were undecided (`isUndecided`). Undefined if there is none. */
-  get undecidedKeys(): ReadonlySet<string> | undefined {
-    return typeof this.#stage === 'string' ? undefined : this.#stage.undecidedKeys;
-  }
-
-  /** The client has no exact state until it gets another change of this key. */
-  skipUndecided(key: string): void {
-    if (typeof this.#stage === 'string') this.#stage = { stage: this.#stage, undecidedKeys: new Set() };
-    this.#stage.undecidedKeys.add(key);
-  }
-
-  sends(key: string): void {
-    if (typeof this.#stage === 'string') return;
-    const { stage, undecidedKeys } = this.#stage;
-    undecidedKeys.delete(key);
-    if (undecidedKeys.size === 0) this.#stage = stage;
   }
 
   /** Ends the present pass. The next one continues from the cursor, up to the revision that the source has then. */
@@ -241,7 +206,7 @@ export class Subscription implements FeedRequest {
   /** The subscription is no longer live, and reads the changes after its cursor from the store. */
   fallBehind(): void {
     // The client has the initial state, so it needs every deletion.
-    this.catchUpProgress ??= startCatchUp(/* base */ 0);
+    this.catchUpProgress ??= startCatchUp(/* base */ 0, /* hasReportedCaughtUp */ true);
   }
 
   /** Whether the store has forgotten deletions that the subscription still needs. Then it cannot continue without a gap. */

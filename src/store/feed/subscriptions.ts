@@ -200,11 +200,7 @@ export class Subscriptions {
       subscription.pending = undefined;
       assert(admitted !== undefined && admitted.length > 0, 'nothing was admitted that could be flushed');
       const revision = admittedUpTo(subscription, this.#live.revision);
-      const { bytes, replacedAt } = this.#dropExpiredValues(admitted, subscription, work, source);
-      const exactFrom = Math.max(replacedAt, subscription.undecidedKeys === undefined ? 0 : revision + 1);
-      // The first scan reports this, unless it has left keys undecided.
-      const caughtUp = exactFrom <= revision && !subscription.hasReportedCaughtUp;
-      if (caughtUp) subscription.reportsCaughtUp();
+      const { bytes, exactFrom } = this.#dropExpiredValues(admitted, connection, work, source);
       // The push and each of its changes cost one unit of the budget.
       work.spend(1 + admitted.length, bytes);
       work.events.push({
@@ -214,7 +210,8 @@ export class Subscriptions {
         subscription: subscription.request,
         changes: admitted,
         revision,
-        caughtUp,
+        // Only the push that completes a subscription's first scan sets this flag.
+        caughtUp: false,
         bytes,
         ...(exactFrom > revision && { catchingUpTo: exactFrom }),
       });
@@ -224,46 +221,40 @@ export class Subscriptions {
 
   /**
    * Removes, in place, the values that have expired since they were admitted. Returns the new size of all changes. A value that has been
-   * replaced is skipped, so the client has no exact state before the revision `replacedAt`. An undecided key is skipped too.
+   * replaced is skipped, so the client has no exact state before the revision `exactFrom`.
    */
   #dropExpiredValues(
     admitted: SharedChange[],
-    subscription: Subscription,
+    connection: Connection,
     work: Work,
     source: FeedSource,
-  ): { readonly bytes: number; readonly replacedAt: number } {
-    let replacedAt = 0;
+  ): { readonly bytes: number; readonly exactFrom: number } {
+    let exactFrom = 0;
     let bytes = 0;
     let admittedBytes = 0;
     let at = 0;
     for (const shared of admitted) {
       admittedBytes += shared.encoded.length;
       const current = this.#withoutExpiredValue(shared, source, work.nowMs);
-      if (current === 'undecided') {
-        subscription.skipUndecided(shared.change.key);
-        continue;
-      }
       const { change } = current;
       if (change.kind === 'future' && change.future.revision > change.revision) {
-        replacedAt = Math.max(replacedAt, change.future.revision);
+        exactFrom = Math.max(exactFrom, change.future.revision);
         continue;
       }
-      subscription.sends(change.key);
       admitted[at] = current;
       bytes += current.encoded.length;
       at += 1;
     }
     admitted.length = at;
     // The connection's window was charged with the original size.
-    if (bytes !== admittedBytes) this.#scheduler.release(subscription.connection, admittedBytes - bytes);
-    return { bytes, replacedAt };
+    if (bytes !== admittedBytes) this.#scheduler.release(connection, admittedBytes - bytes);
+    return { bytes, exactFrom };
   }
 
-  #withoutExpiredValue(shared: SharedChange, source: FeedSource, nowMs: number): SharedChange | 'undecided' {
+  #withoutExpiredValue(shared: SharedChange, source: FeedSource, nowMs: number): SharedChange {
     const { change } = shared;
     if (change.kind !== 'future') return shared;
     const futureNow = shownAt(change.future, source, nowMs);
-    if (futureNow === 'undecided') return futureNow;
     return futureNow === change.future ? shared : this.#encodings.of(change, futureNow);
   }
 

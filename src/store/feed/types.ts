@@ -9,16 +9,7 @@ import type { Store } from '../state/index.ts';
 /** What the feed reads of the state. It sees everything that was applied. */
 export type FeedSource = Pick<
   Store,
-  | 'clusterId'
-  | 'epoch'
-  | 'revision'
-  | 'timeMs'
-  | 'forgottenUpTo'
-  | 'get'
-  | 'fresh'
-  | 'changesAfter'
-  | 'pin'
-  | 'list'
+  'clusterId' | 'epoch' | 'revision' | 'forgottenUpTo' | 'get' | 'fresh' | 'changesAfter' | 'pin' | 'list'
 >;
 
 export interface FeedOptions {

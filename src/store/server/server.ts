@@ -339,6 +339,10 @@ export class Server {
     }
     // Update the clock before raft gets the messages: a vote may make this server the leader.
     clock.onPeerTime(from, batch, from === this.#raftState.leader);
+    if (clock.isInDoubt) {
+      this.#parts.reads.addRoundTrip();
+      this.#wakeAndScheduleIteration();
+    }
     for (const message of batch.raft)
       if (founding.prepareFor(message)) this.#raft.step({ kind: 'message', message });
     // Commands that were forwarded in another term are ignored. Their server sends them again to the current leader.
@@ -407,7 +411,7 @@ export class Server {
 
     if (this.#mayPropose()) commands.propose(this.#raft);
     else if (this.#mayForward()) commands.forward();
-    reads.requestReadIndex(this.#raft);
+    reads.requestReadIndex(this.#raft, this.#options.environment);
 
     const raftWork = this.#processAllReady(clusterMs);
     if (this.#lifecycle === 'stopped') return;
@@ -471,7 +475,7 @@ export class Server {
       if (!isRoleChangePending) outgoing.flush();
       state.apply(ready.apply.entries, clusterMs);
     }
-    for (const { token, index } of ready.reads) reads.onIndexConfirmed(token, index);
+    for (const { token, index } of ready.reads) this.#onRoundTrip(reads.onIndexConfirmed(token, index));
     for (const dropped of ready.dropped) {
       if (dropped.kind === 'proposal') commands.dropped(dropped);
       else if (dropped.kind === 'read') reads.onIndexDropped(dropped.token);
@@ -480,6 +484,18 @@ export class Server {
     for (const { to, term } of ready.snapshots) snapshots.send(to, term);
     if (ready.isCongested) this.#transport.resetLinks();
     if (ready.soft) this.#roleChanged(ready.soft);
+  }
+
+  #onRoundTrip(askedAtMs: number): void {
+    const { clock, feed } = this.#parts;
+    const byMs = clock.onRoundTrip(askedAtMs);
+    if (byMs === 0) return;
+    this.#options.logger.warn(
+      { byMs },
+      "setting this server's cluster time back: it was ahead of the leader's",
+    );
+    // Some may wait for values that only seemed expired.
+    feed.recheckAwaits();
   }
 
   #persist(persist: NonNullable<Ready['persist']>): void {

@@ -528,11 +528,6 @@ export class Store {
     return { futures, sessions };
   }
 
-  /** Whether a TTL or deadline has ended by `nowMs`, and the log has not recorded that yet. */
-  hasDueFutures(nowMs: number): boolean {
-    return this.#tables.futures.timers.hasDue(nowMs);
-  }
-
   /** The expired keys among a page of those that last changed after the revision. The page ends with the revision `upTo`. */
   expiredAfter(revision: number): { readonly keys: readonly string[]; readonly upTo: number } {
     return expiredAfter(this.#tables.futures, revision, this.revision);

@@ -45,6 +45,28 @@ const aliveUntilMs = (
   return undefined;
 };
 
+/**
+ * Whether the server may have judged the version's TTL by its clock, without the renewal. A push does so if the server lags. A read does so
+ * once it has waited for another version or key.
+ */
+const mayLackRenewal = (
+  { faults, tolerances }: Evidence,
+  timeline: Timeline,
+  { source, atMs }: Sighting,
+  version: Version | undefined,
+  ownEndMs: number,
+): boolean => {
+  const renewal = version && timeline.after(version.key, version.revision);
+  if (version === undefined || renewal === undefined) return false;
+  if (source.kind === 'get') return version.firstSeenMs > source.callMs;
+  if (source.kind === 'read') return source.how === 'stale get' || renewal.firstSeenMs > source.callMs;
+  const { deliveryMs, lagMs = deliveryMs } = tolerances;
+  return (
+    renewal.firstSeenMs + lagMs > ownEndMs ||
+    faults.some(({ beginMs, endMs }) => beginMs < atMs && endMs + deliveryMs > renewal.firstSeenMs)
+  );
+};
+
 const checkExpired = (
   evidence: Evidence,
   findings: Findings,
@@ -56,9 +78,12 @@ const checkExpired = (
   let version = timeline.upTo(key, revision);
   // An expiry gets a revision of its own, some time after the TTL has ended.
   if (version?.state === 'expired') version = timeline.upTo(key, revision - 1);
-  // A stale read need not know of any later write, so only the version's own TTL counts.
-  const isStale = sighting.source.kind === 'read' && sighting.source.how === 'stale get';
-  const endMs = aliveUntilMs(timeline, version, evidence.tolerances.earlySlackMs, isStale ? -Infinity : atMs);
+  const { earlySlackMs } = evidence.tolerances;
+  const ownEndMs = aliveUntilMs(timeline, version, earlySlackMs, -Infinity);
+  const endMs =
+    ownEndMs !== undefined && mayLackRenewal(evidence, timeline, sighting, version, ownEndMs)
+      ? ownEndMs
+      : aliveUntilMs(timeline, version, earlySlackMs, atMs);
   if (endMs === undefined) findings.undecided(rule);
   else if (endMs <= atMs) findings.judged(rule);
   else if (evidence.mayHaveUnseen(key, atMs)) findings.undecided(rule);

@@ -1,4 +1,4 @@
-/** Checks that no server calls a key expired that was renewed or replaced in time, in an entry that this server had not applied yet. */
+/** Checks that no server calls a key expired whose renewal it has applied, or should have waited for. */
 import type { Change } from '../../../src/protocol/index.ts';
 import { violated } from './violation.ts';
 
@@ -8,6 +8,8 @@ export interface ShownExpiry {
   /** That server's revision and estimate of cluster time. */
   readonly revision: number;
   readonly nowMs: number;
+  /** Whether the server need not wait for a renewal that it has not applied yet. */
+  readonly mayTrustClock: boolean;
 }
 
 type Claim = ShownExpiry & { readonly endMs: number };
@@ -30,9 +32,14 @@ export class RenewalChecks {
   shown(key: string, shown: ShownExpiry, changes: readonly Change[]): void {
     const at = changes.findLastIndex(({ revision }) => revision <= shown.revision);
     const [had, next] = [changes[at], changes[at + 1]];
-    const endMs =
-      had?.kind === 'future' && had.future.state !== 'expired' ? had.future.expiresAtMs : undefined;
-    if (endMs === undefined || endMs > shown.nowMs) return;
+    if (had?.kind !== 'future' || had.future.state !== 'resolved') return;
+    const endMs = had.future.expiresAtMs ?? Infinity;
+    if (endMs > shown.nowMs)
+      violated(
+        'no early expiry',
+        `${shown.what} had ${key} expired at ${shown.nowMs}, although that server had a value`,
+      );
+    if (shown.mayTrustClock) return;
     if (next === undefined) this.#open.set(key, [...(this.#open.get(key) ?? []), { ...shown, endMs }]);
     else judge({ ...shown, endMs }, next);
   }

@@ -8,6 +8,8 @@ interface Asked {
   readonly request: GatewayRequest;
   /** The latest revision that any server had applied when the request came. */
   readonly revision: number;
+  /** This server's estimate of cluster time then. */
+  readonly atMs: number;
 }
 
 /** Errors with which a write was decided. The cluster remembers such answers. */
@@ -32,6 +34,8 @@ export interface ServingChecksOptions {
   readonly clusterMs: () => number;
   /** The revision that the server has applied. */
   readonly revision: () => number;
+  /** The time of the last entry that it has applied. */
+  readonly loggedMs: () => number;
 }
 
 /** The checks of one process of a server. */
@@ -41,6 +45,7 @@ export class ServingChecks {
   readonly #answers: Map<string, string>;
   readonly #clusterMs: () => number;
   readonly #revision: () => number;
+  readonly #loggedMs: () => number;
   readonly #member: number;
   readonly #open = new Map<number, Map<number, Asked>>();
   /** The open session of each connection. */
@@ -50,13 +55,14 @@ export class ServingChecks {
   /** The server's estimate of cluster time before its present turn. Values that had expired by then must not be shown. */
   #thenMs = 0;
 
-  constructor({ name, state, answers, clusterMs, revision }: ServingChecksOptions) {
+  constructor({ name, state, answers, clusterMs, revision, loggedMs }: ServingChecksOptions) {
     this.#name = name;
     this.#member = Number(name.slice('server '.length));
     this.#state = state;
     this.#answers = answers;
     this.#clusterMs = clusterMs;
     this.#revision = revision;
+    this.#loggedMs = loggedMs;
   }
 
   asked(requests: readonly GatewayRequest[]): void {
@@ -65,7 +71,7 @@ export class ServingChecks {
     for (const request of requests) {
       let open = this.#open.get(request.connection);
       if (open === undefined) this.#open.set(request.connection, (open = new Map()));
-      open.set(request.request, { request, revision });
+      open.set(request.request, { request, revision, atMs: this.#thenMs });
       if (request.kind === 'session_open') this.#openings.set(request.connection, request);
       if (request.kind === 'write') this.#checkOpened(request, open);
     }
@@ -103,8 +109,14 @@ export class ServingChecks {
         for (const { change } of event.changes) {
           if (change.kind !== 'future') continue;
           this.#checkFresh('a push', change.future);
-          this.#checkExpired('a push', change.future);
+          // A push waits for no commit.
+          this.#checkExpired('a push', change.future, /* mayTrustClock */ true);
         }
+        if ((event.catchingUpTo ?? 0) > this.#revision())
+          violated(
+            'no reader held back',
+            `a push of ${this.#name} waits for revision ${event.catchingUpTo}, which it does not have`,
+          );
       }
       if (event.kind === 'progress' && event.revision > this.#state.revision)
         violated(
@@ -125,7 +137,7 @@ export class ServingChecks {
     this.#thenMs = this.#clusterMs();
   }
 
-  #judge({ request, revision }: Asked, body: AnswerBody): void {
+  #judge({ request, revision, atMs }: Asked, body: AnswerBody): void {
     const what = `${this.#name} answered the ${request.kind} of connection ${request.connection}`;
     if (body.kind === 'got' || body.kind === 'listed') {
       const mayBeStale = (request.kind === 'get' || request.kind === 'list') && request.stale;
@@ -135,11 +147,14 @@ export class ServingChecks {
           `${what} as of revision ${body.revision}, but revision ${revision} existed when the request came`,
         );
       }
-      const futures = body.kind === 'listed' ? body.futures : [body.future];
-      if (!mayBeStale)
-        for (const future of futures) if (future) this.#checkExpired(`a ${request.kind}`, future);
+      // A read waits only once, for the first entry that was made after its arrival.
+      const hasWaited = this.#loggedMs() >= atMs;
+      for (const future of body.kind === 'listed' ? body.futures : [body.future]) {
+        if (future === undefined) continue;
+        this.#checkFresh(`a ${request.kind}`, future);
+        this.#checkExpired(`a ${request.kind}`, future, /* mayTrustClock */ mayBeStale || hasWaited);
+      }
     }
-    if (body.kind === 'got' && body.future !== undefined) this.#checkFresh('a get', body.future);
     if (body.kind === 'awaited') for (const future of body.futures) this.#checkFresh('an await', future);
     if (request.kind !== 'write') return;
     const outcome = outcomeOf(body);
@@ -154,19 +169,21 @@ export class ServingChecks {
     this.#answers.set(write, answer);
   }
 
-  #checkExpired(what: string, future: Future): void {
+  #checkExpired(what: string, future: Future, mayTrustClock: boolean): void {
     if (future.state !== 'expired') return;
     this.#state.shownExpired(future, {
       what: `${what} of ${this.#name}`,
       revision: this.#revision(),
       nowMs: this.#clusterMs(),
+      mayTrustClock,
     });
   }
 
   /** A value that has expired by the server's own estimate must not be shown, even if it has not been swept yet. */
   #checkFresh(what: string, { key, generation, state, expiresAtMs }: Future): void {
     if ((state !== 'resolved' && state !== 'rejected') || expiresAtMs === undefined) return;
-    if (expiresAtMs > this.#thenMs) return;
+    // The estimate may have been set back since.
+    if (expiresAtMs > Math.min(this.#thenMs, this.#clusterMs())) return;
     violated(
       'nothing stale',
       `${this.#name} showed ${key} in generation ${generation} as ${state} in ${what}: it was fresh until ${expiresAtMs}, and cluster time was already ${this.#thenMs}`,

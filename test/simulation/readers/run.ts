@@ -12,7 +12,7 @@ import { Episodes } from './episodes.ts';
 import type { ReadersPlan } from './plan.ts';
 
 /** The clocks of these servers are nearly right. A message waits longest for an election. */
-const tolerances: Tolerances = { earlySlackMs: 100, lateSlackMs: 500, deliveryMs: 3000 };
+const tolerances: Tolerances = { earlySlackMs: 100, lateSlackMs: 500, deliveryMs: 3000, lagMs: 200 };
 /** The registry changes faster than the visitor can receive it. */
 const visitorBytesPerSecond = 35_000;
 /** What a server has sent can wait behind this much on a narrow link. */

@@ -255,7 +255,6 @@ describe('flow control', () => {
     pushes(feed);
     feed.changed(source.commit({ key: 'a', kind: 'resolved', value: 'x'.repeat(900), expiresAtMs: 10 }), 0);
     feed.changed(source.commit({ key: 'b', kind: 'resolved', value: 'x'.repeat(500) }), 0);
-    source.timeMs = 10;
     const taken: PushEvent[] = [];
     while (feed.pending) for (const event of feed.take(10)) if (event.kind === 'push') taken.push(event);
     expect(keysOf(taken)).toEqual(['a', 'b']);

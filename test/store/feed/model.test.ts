@@ -221,7 +221,6 @@ class ServerModel {
       expect(reader.caughtUp).toBe(1);
       reader.holdsUpTo(at);
     }
-    if (source.all().some((future) => source.fresh(future, nowMs) !== future)) return;
     for (let connection = 0; connection < connections; connection += 1) {
       if ((this.outstanding.get(connection) ?? 0) === 0) expect(this.feed.behind(1, connection)).toBe(false);
     }
@@ -286,8 +285,6 @@ class World {
   run(step: Step): void {
     switch (step.kind) {
       case 'write':
-        // The other entries are applied late.
-        if (step.together) this.source.timeMs = this.nowMs;
         this.#applied.push(...this.source.commit(...this.edits(step.edits)));
         if (!step.together) this.route();
         return;
@@ -385,8 +382,6 @@ class World {
       from = this.saved[(pick * 7919 + request) % Math.max(1, this.saved.length)];
       if (from !== undefined) start = { kind: 'after', position: from.position };
       patterns = from?.patterns ?? patterns;
-      // The server lets a subscription resume only when the log has the expiries that are due.
-      this.run({ kind: 'sweep' });
     }
     const reader = new Reader(patterns, () => this.source, {
       onlyNew: start.kind === 'only_new',
@@ -410,7 +405,6 @@ class World {
 
   /** Lets all readers take everything, and checks that they are up to date. */
   settle(): void {
-    this.run({ kind: 'sweep' });
     for (const [number, server] of this.servers.entries()) {
       for (let turn = 0; turn < 10_000; turn += 1) {
         this.take(number, 50);

@@ -1,7 +1,7 @@
 /** A subscriber of the real store whose connection takes less than the writers produce. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Change, Future, Operation } from '../../../src/protocol/index.ts';
+import type { Future, Operation } from '../../../src/protocol/index.ts';
 import { Feed } from '../../../src/store/feed/index.ts';
 import { ClusterOfOne, command, op } from '../state/support/cluster-of-one.ts';
 
@@ -25,14 +25,7 @@ class Site {
   }
 
   write(...operations: Operation[]): void {
-    this.#changed(this.cluster.apply(command(this.cluster.nextWrite(operations))).changes);
-  }
-
-  expire(): void {
-    this.#changed(this.cluster.sweep());
-  }
-
-  #changed(changes: readonly Change[]): void {
+    const { changes } = this.cluster.apply(command(this.cluster.nextWrite(operations)));
     for (const { key, revision, kind } of changes)
       this.#changes.push({ key, revision, isDeleted: kind === 'deleted' });
     this.#feed.changed(changes, this.cluster.nowMs);
@@ -113,8 +106,6 @@ describe('a reader that is slower than the writers', () => {
     site.write(op.touch('k/renewed', 60_000), set('k/replaced', 'second', 60_000));
     const renewedUntilMs = site.cluster.nowMs + 60_000;
     site.cluster.later(2000);
-    // This entry shows that no renewal of k/ended is on its way.
-    site.write(set('other', 'later'));
     for (let round = 0; round < 100; round += 1) site.read();
     expect(site.caughtUpWith?.get('k/renewed')).toMatchObject({
       state: 'resolved',
@@ -142,46 +133,6 @@ describe('a reader that is slower than the writers', () => {
     for (const { generation } of site.copy.values()) expect(generation).toBeGreaterThan(40);
     for (let round = 0; round < 100; round += 1) site.read();
     expect(site.exactStates).toBeGreaterThan(0);
-  });
-
-  // Promise: subscriptions-without-gaps
-  test('gets caught_up although each pass meets a value whose expiry is not in the log yet', () => {
-    const site = new Site();
-    // A round takes 10 ms, so one value of each round ends during each of the next twenty.
-    const publish = (round: number): void => {
-      site.expire();
-      for (let at = 0; at < 20; at += 1) site.write(set(`k/${round}-${at}`, '', 10 * at + 5));
-      site.cluster.later(10);
-    };
-    publish(-1);
-    publish(0);
-    site.subscribe();
-    for (let round = 1; round <= 300 && site.caughtUpWith === undefined; round += 1) {
-      site.read();
-      publish(round);
-    }
-    expect(site.exactStates).toBe(0);
-    expect(site.caughtUpWith).toBeDefined();
-  });
-
-  // Promise: consistent-expiry
-  test('gets no caught_up without a key whose renewal is still on its way', () => {
-    const site = new Site();
-    site.write(set('k/late', 'first', 1000));
-    for (const key of keys.slice(0, 40)) site.write(set(key, 'first'));
-    const entryTimeMs = site.cluster.nowMs;
-    site.subscribe();
-    const round = (): void => {
-      site.cluster.nowMs = entryTimeMs + 2000;
-      site.read();
-      site.cluster.nowMs = entryTimeMs;
-      for (const key of keys.slice(0, 40)) site.write(set(key, `after ${site.cluster.index}`));
-    };
-    for (let count = 0; count < 50; count += 1) round();
-    expect(site.caughtUpWith).toBeUndefined();
-    site.write(op.touch('k/late', 60_000));
-    for (let count = 0; count < 50; count += 1) round();
-    expect(site.caughtUpWith?.get('k/late')?.state).toBe('resolved');
   });
 
   test.each([0, 100])(

@@ -193,11 +193,10 @@ describe('a subscription', () => {
 
   // Promise: no-expired-values
   test('gets a future without its value once the TTL has passed', () => {
-    const { feed, source, write, subscribe } = setUp();
+    const { feed, write, subscribe } = setUp();
     subscribe(1, ['*']);
     drain(feed);
     write({ key: 'a', kind: 'resolved', value: 'secret', expiresAtMs: 100 });
-    source.timeMs = 100;
     subscribe(2, ['*'], { kind: 'present_state' }, 2);
     expect(told(drain(feed, 100))).toEqual([
       'from 0',
@@ -207,30 +206,6 @@ describe('a subscription', () => {
     subscribe(3, ['*'], { kind: 'present_state' }, 3);
     expect(told(drain(feed, 99))).toEqual(['from 0', ['+a@1:resolved:secret', '1 caught up']]);
     expect(feed.behind(1, 1)).toBe(false);
-  });
-
-  // Promise: consistent-expiry
-  test('gets other keys, but no exact state or heartbeat, until the log tells whether a value has expired', () => {
-    const { feed, source, write, subscribe } = setUp();
-    const pushes = (): unknown[] =>
-      drain(feed, 100).flatMap((event) =>
-        event.kind === 'push'
-          ? {
-              keys: event.changes.map(({ change }) => change.key),
-              isExact: event.catchingUpTo === undefined,
-              caughtUp: event.caughtUp,
-            }
-          : [],
-      );
-    write({ key: 'a', kind: 'resolved', expiresAtMs: 100 }, { key: 'b', kind: 'resolved' });
-    subscribe(1, ['*']);
-    expect(pushes()).toEqual([{ keys: ['b'], isExact: false, caughtUp: false }]);
-    write({ key: 'c', kind: 'resolved' });
-    expect(pushes()).toEqual([{ keys: ['c'], isExact: false, caughtUp: false }]);
-    expect(feed.progress(1, 1)).toBeUndefined();
-    feed.changed(source.sweep(100), 100);
-    expect(pushes()).toEqual([{ keys: ['a'], isExact: true, caughtUp: true }]);
-    expect(feed.progress(1, 1)).toBe(source.revision);
   });
 
   test('is behind until it has taken all changes', () => {

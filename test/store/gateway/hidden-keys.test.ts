@@ -92,7 +92,6 @@ const awaited = (cluster: ClusterOfOne, scope: Scope, pattern: string): readonly
     clusterId: store.clusterId,
     epoch: store.epoch,
     revision: store.revision,
-    timeMs: store.timeMs,
     forgottenUpTo: store.forgottenUpTo,
     get: (key) => store.get(key),
     fresh: (future, atMs) => store.fresh(future, atMs),

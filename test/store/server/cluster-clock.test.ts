@@ -187,3 +187,80 @@ test('a restarted server gives no expired value to a stale read that arrives wit
   const seen = new Set(answers.map((answer) => answer()).filter((state) => state !== undefined));
   expect(seen).toEqual(new Set(['failed', 'expired']));
 });
+
+// Promise: consistent-expiry
+describe('a server whose peers were paused together, with their clocks', () => {
+  const pauseMs = 50_000;
+
+  /** Returns the third server when it has just heard its leader again. */
+  const pausePeers = async (cluster: ServerCluster): Promise<number> => {
+    const [third] = cluster.followers as [number];
+    const clocks = [...cluster.clocks].flatMap(([id, clock]) => (id === third ? [] : clock));
+    cluster.network.isolate(third, cluster.ids);
+    for (const clock of clocks) clock.stoppedUntilMs = cluster.time.nowMs + pauseMs;
+    await cluster.time.run(pauseMs - 1);
+    for (const clock of clocks) clock.missedMs = pauseMs - 1;
+    cluster.network.heal();
+    return third;
+  };
+
+  const aheadMs = (cluster: ServerCluster, id: number): number =>
+    cluster.server(id).inspect().clusterMs() -
+    cluster
+      .server(cluster.leader as number)
+      .inspect()
+      .clusterMs();
+
+  test('sets its estimate back, although nobody reads from it', async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    const third = await pausePeers(cluster);
+    expect(aheadMs(cluster, third)).toBeGreaterThan(pauseMs - 100);
+    await cluster.time.until('it has a leader', () => cluster.status(third).leader !== undefined);
+    await cluster.time.run(300);
+    expect(Math.abs(aheadMs(cluster, third))).toBeLessThan(100);
+    await cluster.time.run(15_000);
+    expect(Math.abs(aheadMs(cluster, third))).toBeLessThan(100);
+    expect(cluster.loggedWarnings.filter(({ byMs }) => byMs !== undefined)).toMatchObject([{ id: third }]);
+  });
+
+  test('answers the first read of a live key with its value', async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    await writeWithTtl(cluster, cluster.leader as number, 'k');
+    expect(await stateOf(cluster, await pausePeers(cluster), 'k')).toBe('resolved');
+  });
+
+  test("answers the first question for the time with its leader's", async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    const agent = cluster.agent(await pausePeers(cluster));
+    const body = await cluster.answer(agent, agent.send({ kind: 'clock' }));
+    const leaderMs = cluster
+      .server(cluster.leader as number)
+      .inspect()
+      .clusterMs();
+    expect(body).toMatchObject({ clusterTimeMs: expect.closeTo(leaderMs, -3) as number });
+  });
+
+  test('completes an await whose value has arrived before the correction', async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    const agent = cluster.agent(cluster.followers[0] as number);
+    const waiting = agent.send({ kind: 'await', alternatives: [['k']] });
+    await cluster.time.run(100);
+    const leader = cluster.leader as number;
+    cluster.network.isolate(await pausePeers(cluster), cluster.ids);
+    await cluster.time.run(10);
+    await writeWithTtl(cluster, leader, 'k');
+    // The entry then overtakes the answer to the round trip.
+    cluster.network.delayMs = 50;
+    cluster.network.heal();
+    expect(await cluster.answer(agent, waiting)).toMatchObject({ kind: 'awaited' });
+  });
+});
+
+// Promise: no-expired-values
+test("a server does not set its estimate back because the leader's messages are late", async () => {
+  const cluster = await ServerCluster.start({ servers: 3, electionTimeoutMs: 4000 });
+  await cluster.time.run(1000);
+  cluster.network.delayMs = 1500;
+  await cluster.time.run(15_000);
+  expect(cluster.loggedWarnings.filter(({ byMs }) => byMs !== undefined)).toEqual([]);
+});

@@ -7,7 +7,7 @@ const read = (connection: number, request: number): InFlight => ({
   request: { kind: 'get', connection, request, key: 'a', stale: true },
   isFinished: false,
   resumeAfter: undefined,
-  firstReadAtMs: undefined,
+  postponedAtMs: undefined,
   commandNumber: undefined,
   deadlineMs: Infinity,
 });

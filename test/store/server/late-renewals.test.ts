@@ -40,7 +40,7 @@ const statesPushedTo = ({ pushes }: Agent): string[] => pushes.flatMap(futuresOf
 
 // Promise: consistent-expiry
 describe.each(Object.entries(renewals))('a value that is %s in time', (_, renewal) => {
-  test('does not expire for a subscriber, although it is committed after its TTL', async () => {
+  test('ends as a value for a subscriber, although it is committed after its TTL', async () => {
     const { cluster, writer, readers } = await setUp();
     for (const reader of readers) await cluster.answer(reader, reader.send(subscription));
     cluster.network.delayMs = 200;
@@ -48,11 +48,7 @@ describe.each(Object.entries(renewals))('a value that is %s in time', (_, renewa
     await cluster.time.run(ttlMs - 100);
     expect(await cluster.answer(writer, writer.write([renewal]))).toMatchObject({ kind: 'written' });
     await cluster.time.run(2000);
-    for (const reader of readers) {
-      expect(statesPushedTo(reader)).toEqual(['resolved']);
-      const exact = reader.pushes.filter(({ catchingUpTo }) => catchingUpTo === undefined);
-      expect(exact.map((push) => futuresOf(push).length)).toEqual([0, 1]);
-    }
+    for (const reader of readers) expect(statesPushedTo(reader)).toEqual(['expired', 'resolved']);
   });
 
   /** Asks each server after the TTL has ended, while the renewal is on its way to the disks. */
@@ -86,32 +82,80 @@ describe.each(Object.entries(renewals))('a value that is %s in time', (_, renewa
     }))
       expect(reader.answer(1)).toMatchObject({ futures: [{ state: 'resolved' }] });
   });
-
-  test('is in the first state of a new subscriber', async () => {
-    for (const reader of await askedMeanwhile(subscription)) {
-      expect(statesPushedTo(reader)).toEqual(['resolved']);
-      expect(reader.pushes.filter(({ caughtUp }) => caughtUp).map(futuresOf)).toMatchObject([[{ key: 'k' }]]);
-    }
-  });
 });
 
-// Promise: subscriptions-without-gaps
-test('a subscriber that resumes after a skipped value has no exact state before its expiry', async () => {
+// Promise: consistent-expiry
+test('a key whose TTL is shorter than a commit leaves every push exact', async () => {
   const { cluster, writer, readers } = await setUp();
-  await cluster.answer(writer, writer.write([publication, resolveOperation('other', '')]));
-  const [first, second] = readers as [Agent, Agent];
-  for (const id of cluster.ids) cluster.slowDisk(id, () => 2 * ttlMs);
-  await cluster.time.run(ttlMs + 50);
-  const subscribed = await cluster.answer(first, first.send(subscription));
+  for (const id of cluster.ids) cluster.slowDisk(id, () => 60);
+  for (let round = 0; round < 10; round += 1) {
+    if (round === 2) for (const reader of readers) reader.send(subscription);
+    const short = resolveOperation('short', '', { ttlMs: 30, supersede: true });
+    await cluster.answer(writer, writer.write([short, resolveOperation(`other${round}`, '')]));
+  }
+  for (const { pushes } of readers) {
+    expect(pushes[0]?.caughtUp).toBe(true);
+    expect(pushes.filter(({ catchingUpTo }) => catchingUpTo !== undefined)).toEqual([]);
+    expect(pushes.flatMap(futuresOf).map(({ key }) => key)).toContain('other8');
+  }
+});
+
+const list = { kind: 'list', pattern: '*', after: '', limit: 10, values: true, stale: false } as const;
+
+// Promise: consistent-expiry
+test('an undecided key delays no read of other keys, and no subscription', async () => {
+  const { cluster, writer, readers } = await setUp();
+  const subscribed = await cluster.answer(writer, writer.send(subscription));
   assert(subscribed.kind === 'subscribed');
-  await cluster.time.run(50);
-  expect(first.pushes.flatMap(futuresOf)).toMatchObject([{ key: 'other' }]);
-  const position = { ...subscribed.position, revision: first.pushes.at(-1)?.revision ?? 0 };
-  second.send({ kind: 'subscribe', patterns: ['*'], start: { kind: 'after', position } });
-  await cluster.time.run(3000);
-  expect(second.pushes.filter(({ caughtUp }) => caughtUp).map(futuresOf)).toMatchObject([
-    [{ state: 'expired' }],
-  ]);
+  await cluster.answer(writer, writer.write([publication, resolveOperation('other/key', '')]));
+  await cluster.time.run(100);
+  for (const id of cluster.ids) cluster.slowDisk(id, () => 900);
+  await cluster.time.run(ttlMs);
+  for (const reader of readers) {
+    reader.send({ kind: 'get', key: 'k', stale: false });
+    reader.send({ kind: 'get', key: 'other/key', stale: false });
+    reader.send({ ...list, pattern: 'other/*' });
+    reader.send(subscription);
+    reader.send({ ...subscription, start: { kind: 'after', position: subscribed.position } });
+  }
+  await cluster.time.run(100);
+  for (const reader of readers) {
+    const kinds = [1, 2, 3, 4, 5].map((request) => reader.answer(request)?.kind);
+    expect(kinds).toEqual([undefined, 'got', 'listed', 'subscribed', 'subscribed']);
+    expect(reader.pushes.map(({ caughtUp }) => caughtUp)).toEqual([true, true]);
+  }
+  for (const reader of readers)
+    expect(await cluster.answer(reader, 1)).toMatchObject({ future: { state: 'expired' } });
+});
+
+// Promise: consistent-expiry
+test.each([{ kind: 'get', key: 'k', stale: false } as const, list])(
+  'a $kind waits for one commit, although each renewal of its key is undecided again',
+  async (request) => {
+    const { cluster, writer, readers } = await setUp();
+    const syncMs = 100;
+    for (const id of cluster.ids) cluster.slowDisk(id, () => syncMs);
+    for (let elapsedMs = 0; elapsedMs < 10 * syncMs; elapsedMs += 10) {
+      if (elapsedMs === 6 * syncMs) for (const reader of readers) reader.send(request);
+      writer.write([resolveOperation('k', `${elapsedMs}`, { ttlMs: 30, supersede: true })]);
+      await cluster.time.run(10);
+    }
+    for (const reader of readers) expect(reader.answer(1)).toBeDefined();
+  },
+);
+
+// Promise: no-expired-values
+test('a list that has waited has no value whose TTL has ended meanwhile', async () => {
+  const { cluster, writer, readers } = await setUp();
+  await cluster.answer(writer, writer.write([publication, resolveOperation('later', '', { ttlMs: 600 })]));
+  await cluster.time.run(100);
+  for (const id of cluster.ids) cluster.slowDisk(id, () => 900);
+  await cluster.time.run(ttlMs);
+  for (const reader of readers) reader.send(list);
+  for (const reader of readers)
+    expect(await cluster.answer(reader, 1)).toMatchObject({
+      futures: [{ state: 'expired' }, { state: 'expired' }],
+    });
 });
 
 // Promise: subscriptions-without-gaps
@@ -156,21 +200,15 @@ test('a list is answered while its values expire every millisecond, without thos
 });
 
 // Promise: consistent-expiry
-test('during a mass expiry, only the subscriptions of its keys wait to resume', async () => {
+test('during a mass expiry, the subscriptions of its keys resume at once', async () => {
   const { cluster, writer, readers } = await setUp();
   const subscribed = await cluster.answer(writer, writer.send({ ...subscription, patterns: ['other'] }));
   assert(subscribed.kind === 'subscribed');
   await publishAll(cluster, writer, 3000, () => ttlMs);
   for (const id of cluster.ids) cluster.slowDisk(id, () => 100);
   await cluster.time.run(ttlMs + 20);
-  const [unrelated, ofOne, ofAll] = readers as [Agent, Agent, Agent];
   const start = { kind: 'after', position: subscribed.position } as const;
-  unrelated.send({ kind: 'subscribe', patterns: ['other/*'], start });
-  ofOne.send({ kind: 'subscribe', patterns: ['other/*', 'many/2999'], start });
-  ofAll.send({ kind: 'subscribe', patterns: ['many/*'], start });
-  await cluster.answer(unrelated, 1);
+  for (const reader of readers) reader.send({ kind: 'subscribe', patterns: ['many/*'], start });
   await cluster.time.run(100);
-  expect([ofOne.answer(1), ofAll.answer(1)]).toEqual([undefined, undefined]);
-  await cluster.answer(ofOne, 1);
-  await cluster.answer(ofAll, 1);
+  for (const reader of readers) expect(reader.answer(1)).toMatchObject({ kind: 'subscribed' });
 });

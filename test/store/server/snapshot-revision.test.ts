@@ -76,7 +76,7 @@ test('a snapshot has the revision of its own state, even if other writes finish 
     request,
     isFinished: false,
     resumeAfter: undefined,
-    firstReadAtMs: undefined,
+    postponedAtMs: undefined,
     commandNumber: undefined,
     deadlineMs: Infinity,
   };

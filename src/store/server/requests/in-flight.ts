@@ -16,8 +16,8 @@ export interface InFlight {
   isFinished: boolean;
   /** For a list that has found nothing yet: the key after which it continues. */
   resumeAfter: string | undefined;
-  /** For a list or subscription that is postponed: the cluster time of its first attempt. It does not wait for later expiries. */
-  firstReadAtMs: number | undefined;
+  /** For a read that has met an undecided key: the cluster time of that attempt. */
+  postponedAtMs: number | undefined;
   /** The number of the log command that was made from this request, if any. */
   commandNumber: number | undefined;
   /** By the monotonic clock. `Infinity` means no deadline. */
@@ -59,7 +59,7 @@ export class Requests {
       request,
       isFinished: false,
       resumeAfter: undefined,
-      firstReadAtMs: undefined,
+      postponedAtMs: undefined,
       commandNumber: undefined,
       deadlineMs: timeoutMs === undefined ? Infinity : nowMs + timeoutMs,
     };

@@ -3,7 +3,7 @@
  * once if it may be stale. Awaits and subscriptions are passed on to the feed.
  */
 import assert from 'node:assert/strict';
-import { isAhead, isUndecided, type Feed } from '../../feed/index.ts';
+import { isAhead, type Feed } from '../../feed/index.ts';
 import { limits } from '../../../protocol/index.ts';
 import type { AnswerBody, ClusterStatus, Future, RequestOf, RequestWith } from '../../../protocol/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
@@ -18,7 +18,6 @@ import { DueReads } from './due-reads.ts';
 import type { InFlight, Requests } from './in-flight.ts';
 import type { MemberRequests } from './member-requests.ts';
 import type { Reads } from './reads.ts';
-import { Resumes } from './resumes.ts';
 import { withoutDoubtfulValues } from './unknown-time.ts';
 
 type GatewayRequestOf<Kind extends GatewayRequest['kind']> = Extract<GatewayRequest, { readonly kind: Kind }>;
@@ -54,7 +53,6 @@ export class LocalReads {
   readonly #requests: Requests;
   readonly #owner: LocalReadsOwner;
   readonly #dueReads: DueReads;
-  readonly #resumes = new Resumes();
 
   constructor(options: LocalReadsOptions, requests: Requests, owner: LocalReadsOwner) {
     this.#options = options;
@@ -88,8 +86,7 @@ export class LocalReads {
         const future = store.get(request.key);
         // Hide a value whose TTL has passed, even if its expiry is not in the log yet.
         const fresh = future && store.fresh(future, clusterMs);
-        if (!request.stale && fresh && this.#hasUndecidedKey([fresh], clusterMs))
-          return this.#options.reads.postpone(inFlight);
+        if (!request.stale && fresh && this.#postponeIfUndecided(inFlight, [fresh], clusterMs)) return;
         this.#answerRead(inFlight, {
           kind: 'got',
           revision: store.revision,
@@ -109,8 +106,6 @@ export class LocalReads {
       }
       case 'subscribe': {
         const { connection, request: requestId, patterns, within, start } = request;
-        if (this.#resumes.mustWait(request, store, (inFlight.firstReadAtMs ??= clusterMs)))
-          return this.#options.reads.postpone(inFlight);
         // This server's state is confirmed to be current, so no client should have seen a later revision.
         if (start.kind === 'after' && isAhead(start.position, store))
           this.#options.onOtherHistory?.(
@@ -165,8 +160,6 @@ export class LocalReads {
     assert(parsed.ok, `a gateway let the pattern ${patternText} pass`);
     const bytesMax = limits.listPageBytesMax;
     const parsedWithin = within === undefined ? undefined : parsePattern(within);
-    // A postponed list does not follow the clock, or each attempt could meet another undecided key.
-    const nowMs = Math.max(inFlight.firstReadAtMs ?? clusterMs, store.timeMs);
     const { resumeAfter, futures, next } = store.list({
       pattern: parsed.pattern,
       within: parsedWithin?.ok === true ? parsedWithin.pattern : undefined,
@@ -174,12 +167,9 @@ export class LocalReads {
       limit,
       values,
       bytesMax,
-      nowMs,
+      nowMs: clusterMs,
     });
-    if (!request.stale && this.#hasUndecidedKey(futures, nowMs)) {
-      inFlight.firstReadAtMs ??= clusterMs;
-      return this.#options.reads.postpone(inFlight);
-    }
+    if (!request.stale && this.#postponeIfUndecided(inFlight, futures, clusterMs)) return;
     // `resumeAfter` is set if the search reached its work limit without a match. It then continues after other reads.
     inFlight.resumeAfter = resumeAfter;
     if (resumeAfter !== undefined) return this.add(inFlight);
@@ -187,10 +177,21 @@ export class LocalReads {
     this.#answerRead(inFlight, { kind: 'listed', revision: store.revision, futures: withLossTimes, next });
   }
 
-  /** If so, the read is repeated after the next entry, which may be that key's renewal or expiry. */
-  #hasUndecidedKey(futures: readonly Future[], clusterMs: number): boolean {
+  /**
+   * A key is undecided if its TTL has ended by the clock, but not by the time of the last applied entry: a renewal may be on its way. An
+   * entry always follows, because an expiry is one too. The read waits only for the first entry that was made after its arrival, or
+   * each attempt could meet another undecided key.
+   */
+  #postponeIfUndecided(inFlight: InFlight, shown: readonly Future[], clusterMs: number): boolean {
     const store = this.#options.store();
-    return futures.some(({ key, state }) => state === 'expired' && isUndecided(key, store, clusterMs));
+    const isUndecided = ({ key, state }: Future): boolean => {
+      const stored = state === 'expired' ? store.get(key) : undefined;
+      return stored !== undefined && store.fresh(stored, store.timeMs).state !== 'expired';
+    };
+    if (store.timeMs >= (inFlight.postponedAtMs ?? Infinity) || !shown.some(isUndecided)) return false;
+    inFlight.postponedAtMs ??= clusterMs;
+    this.#options.reads.postpone(inFlight);
+    return true;
   }
 
   #answerRead(inFlight: InFlight, body: Extract<AnswerBody, { readonly kind: 'got' | 'listed' }>): void {

@@ -5,13 +5,18 @@
  */
 import { asLogIndex, type LogIndex, type Raft, type Token } from '../../raft/index.ts';
 import { TransientMap } from '../../../lib/collections/index.ts';
+import type { Environment } from '../environment.ts';
 import type { InFlight } from './in-flight.ts';
 
 export class Reads {
   #queued: InFlight[] = [];
-  readonly #awaitingIndex = new TransientMap<Token, InFlight[]>();
+  readonly #awaitingIndex = new TransientMap<
+    Token,
+    { readonly askedAtMs: number; readonly requests: InFlight[] }
+  >();
   /** Reads with a confirmed index that is not applied here yet, in the order of confirmation. */
   #confirmed: { readonly index: LogIndex; readonly requests: readonly InFlight[] }[] = [];
+  #needsRoundTrip = false;
   #lastToken = 0;
   #appliedIndex = asLogIndex(0);
   /** Raft has dropped the last request for an index. The next one waits for a tick or a new leader. */
@@ -21,30 +26,38 @@ export class Reads {
     this.#queued.push(request);
   }
 
-  requestReadIndex(raft: Raft): void {
-    if (this.#isPaused || this.#queued.length === 0) return;
+  /** Asks for an index even if no read needs one, unless such a request is open. */
+  addRoundTrip(): void {
+    this.#needsRoundTrip = this.#awaitingIndex.size === 0;
+  }
+
+  requestReadIndex(raft: Raft, clock: Pick<Environment, 'monotonicMs'>): void {
+    if (this.#isPaused || (this.#queued.length === 0 && !this.#needsRoundTrip)) return;
     const requests = this.#queued.filter((request) => !request.isFinished);
     this.#queued = [];
-    if (requests.length === 0) return;
+    if (requests.length === 0 && !this.#needsRoundTrip) return;
+    this.#needsRoundTrip = false;
     this.#lastToken += 1;
-    this.#awaitingIndex.set(this.#lastToken, requests);
+    this.#awaitingIndex.set(this.#lastToken, { askedAtMs: clock.monotonicMs(), requests });
     raft.step({ kind: 'read_index', token: this.#lastToken });
   }
 
-  onIndexConfirmed(token: Token, index: LogIndex): void {
-    const requests = this.#awaitingIndex.get(token);
-    if (requests === undefined)
+  /** Returns when the index was requested. */
+  onIndexConfirmed(token: Token, index: LogIndex): number {
+    const asked = this.#awaitingIndex.get(token);
+    if (asked === undefined)
       throw new Error(`raft confirmed read ${token}, which was never asked or has ended`);
     this.#awaitingIndex.delete(token);
-    this.#confirmed.push({ index, requests });
+    this.#confirmed.push({ index, requests: asked.requests });
+    return asked.askedAtMs;
   }
 
   onIndexDropped(token: Token): void {
-    const requests = this.#awaitingIndex.get(token);
-    if (requests === undefined)
+    const asked = this.#awaitingIndex.get(token);
+    if (asked === undefined)
       throw new Error(`raft dropped read ${token}, which was never asked or has ended`);
     this.#awaitingIndex.delete(token);
-    this.#queued = requests.concat(this.#queued);
+    this.#queued = asked.requests.concat(this.#queued);
     this.#isPaused = true;
   }
 
@@ -74,10 +87,5 @@ export class Reads {
 
   get isIdle(): boolean {
     return this.#queued.length + this.#awaitingIndex.size + this.#confirmed.length === 0;
-  }
-
-  /** Whether some reads still need `requestReadIndex`. */
-  get hasQueuedReads(): boolean {
-    return this.#queued.length > 0;
   }
 }

@@ -5,7 +5,8 @@
  * a jump of a wall clock has no effect. A new leader continues from its own estimate. Servers attach cluster time to their messages, so a
  * restarted server learns it again before it can be elected.
  *
- * Cluster time never goes backwards. Its lower bound, `floorMs` in all methods, is the time of the last applied log entry.
+ * Cluster time never goes backwards. Its lower bound, `floorMs` in all methods, is the time of the last applied log entry. A follower's
+ * estimate goes back only if a round trip proves it far ahead, as after a pause of the other machines (`onRoundTrip`).
  *
  * Wall clocks matter in two cases:
  * - The leader's time drifts towards its wall clock by at most one part in a thousand. That keeps it near the time of day.
@@ -22,6 +23,9 @@ const driftRateMax = 1 / 1000;
 
 /** For how long a follower measures how far it is ahead of the leader, before it corrects its estimate. */
 const comparisonMs = 5000;
+
+/** An estimate that is further ahead is set back at once, because it makes live keys look expired. A smaller error stands still. */
+const farAheadMs = 1000;
 
 /** Clocks that differ by no more than this agree. */
 const agreementMs = 5000;
@@ -58,6 +62,9 @@ export class ClusterClock {
   #lastReturnedMs = 0;
   /** The smallest amount by which the estimate was ahead of the leader's messages, measured since `sinceMs`. */
   #aheadOfLeader: { leastMs: number; readonly sinceMs: number } | undefined;
+  /** The latest time that the present leader has sent. */
+  #leader = { peer: 0, timeMs: 0 };
+  #isInDoubt = false;
   /** For each peer that has sent its wall clock: that clock minus this server's monotonic clock. */
   readonly #wallClockOffsetsMs = new Map<number, number>();
   #guess: Guess | undefined;
@@ -104,7 +111,7 @@ export class ClusterClock {
     if (wallTimeMs !== undefined)
       this.#wallClockOffsetsMs.set(peer, wallTimeMs - this.#environment.monotonicMs());
     if (clusterTimeMs === undefined) return;
-    if (isPeerLeader) this.#heardFromLeader(clusterTimeMs);
+    if (isPeerLeader) this.#heardFromLeader(peer, clusterTimeMs);
     else if (!this.#isFromLeader) this.#heardFromFollower(clusterTimeMs);
   }
 
@@ -114,13 +121,41 @@ export class ClusterClock {
     if (this.#timeMs === undefined || timeMs > this.#timeMs) this.#set(timeMs);
   }
 
-  #heardFromLeader(timeMs: number): void {
+  #heardFromLeader(peer: number, timeMs: number): void {
     this.#isFromLeader = true;
     this.#advance();
     if (this.#timeMs === undefined || timeMs > this.#timeMs) {
       this.#set(timeMs);
       this.#aheadOfLeader = undefined;
     } else this.#correctRunningAhead(this.#timeMs, timeMs);
+    if (peer !== this.#leader.peer || timeMs > this.#leader.timeMs) this.#leader = { peer, timeMs };
+    this.#isInDoubt = this.#estimateMs - this.#leader.timeMs > farAheadMs;
+  }
+
+  get #estimateMs(): number {
+    return Math.max(this.#timeMs ?? 0, this.#lastReturnedMs);
+  }
+
+  /** Either the estimate is far ahead, or the leader's messages are late. Only a round trip can tell. */
+  get isInDoubt(): boolean {
+    return this.#isInDoubt;
+  }
+
+  /**
+   * The leader has answered a request that was sent at the monotonic time `askedAtMs`. It read its clock after that, which gives an upper
+   * bound for cluster time. Returns by how much the estimate was set back.
+   */
+  onRoundTrip(askedAtMs: number): number {
+    if (!this.#isInDoubt) return 0;
+    this.#isInDoubt = false;
+    this.#advance();
+    const estimateMs = this.#estimateMs;
+    const atMostMs = this.#leader.timeMs + (this.#estimatedAtMs - askedAtMs);
+    if (estimateMs - atMostMs <= farAheadMs) return 0;
+    this.#set(atMostMs);
+    this.#lastReturnedMs = 0;
+    this.#aheadOfLeader = undefined;
+    return Math.round(estimateMs - atMostMs);
   }
 
   /**
@@ -141,6 +176,7 @@ export class ClusterClock {
   lead(floorMs: number): number {
     this.#advance();
     this.#leading = true;
+    this.#isInDoubt = false;
     this.#isFromLeader = true;
     const startsFromWallClocks = this.#timeMs === undefined;
     if (startsFromWallClocks) this.#behindMs = this.#lagToKeepMs(floorMs);

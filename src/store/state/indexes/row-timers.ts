@@ -43,12 +43,6 @@ export class RowTimers {
     this.#size -= 1;
   }
 
-  /** Whether a timer is due at `nowMs`, visited or not. */
-  hasDue(nowMs: number): boolean {
-    for (const row of this.#visited) if (decodeTime(this.#dueTimes.get(row)) <= nowMs) return true;
-    return this.#deadlines.next() <= nowMs;
-  }
-
   /** Frees the memory of cancelled timers, if they are many. */
   tidy(): void {
     this.#deadlines.dropObsolete(this.#size);

@@ -45,10 +45,10 @@ export const feedMutations: readonly Mutation[] = [
   },
   {
     name: 'late-entry-expires-live-keys',
-    rule: 'No reader is told that a key has expired whose renewal is still on its way to the server.',
-    file: 'store/feed/shown.ts',
-    find: 'source.fresh(latest, source.timeMs).state',
-    replace: 'source.fresh(latest, nowMs).state',
+    rule: 'No read calls a key expired whose renewal is still on its way to the server.',
+    file: 'store/server/requests/local-reads.ts',
+    find: 'store.fresh(stored, store.timeMs)',
+    replace: 'store.fresh(stored, clusterMs)',
   },
   {
     name: 'enough-keys-not-noticed',

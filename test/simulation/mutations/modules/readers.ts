@@ -133,6 +133,13 @@ const faults: readonly Mutation[] = [
     likelySeed: 3,
   },
   {
+    name: 'list-waits-for-every-renewal',
+    rule: 'An undecided key delays a read only until the next commit.',
+    file: 'store/server/requests/local-reads.ts',
+    find: 'store.timeMs >= (inFlight.postponedAtMs ?? Infinity) || ',
+    replace: '',
+  },
+  {
     name: 'buffer-expires-live-keys',
     rule: 'A slow consumer is not told that a key has expired whose value was replaced in time.',
     file: 'client/lapsed-values.ts',
@@ -143,7 +150,7 @@ const faults: readonly Mutation[] = [
     name: 'caught-up-despite-skipped-keys',
     rule: 'A pass that has skipped a key does not end with caught_up.',
     file: 'store/feed/catch-up.ts',
-    find: 'endsPass && target >= exactFrom',
+    find: 'endsPass && target >= progress.exactFrom',
     replace: 'endsPass',
   },
   {

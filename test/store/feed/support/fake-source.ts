@@ -36,8 +36,6 @@ export class FakeSource implements FeedSource {
   readonly clusterId: string;
   readonly epoch: number;
   revision = 0;
-  /** The time of the last applied entry. */
-  timeMs = 0;
   forgottenUpTo = 0;
   /**
    * What to do if a page is too small for all changes of a revision. True: return some of them, with `upTo` before this revision.
@@ -66,7 +64,6 @@ export class FakeSource implements FeedSource {
   copy(): FakeSource {
     const copy = new FakeSource({ clusterId: this.clusterId, epoch: this.epoch });
     copy.revision = this.revision;
-    copy.timeMs = this.timeMs;
     copy.forgottenUpTo = this.forgottenUpTo;
     copy.cutsRevisions = this.cutsRevisions;
     copy.keysPerPage = this.keysPerPage;
@@ -106,7 +103,6 @@ export class FakeSource implements FeedSource {
 
   /** Expires all futures whose TTL has passed, in one revision. */
   sweep(nowMs: number): Change[] {
-    this.timeMs = nowMs;
     const passed = this.all().filter((present) => this.fresh(present, nowMs) !== present);
     if (passed.length === 0) return [];
     this.revision += 1;

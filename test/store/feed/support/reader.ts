@@ -126,7 +126,7 @@ export class Reader {
     expect(this.caughtUp).toBeLessThanOrEqual(1);
     this.pushes += 1;
     this.position = { ...position, revision: event.revision };
-    this.holdsUpTo(event.revision, this.#isInPass ? nowMs : undefined);
+    this.holdsUpTo(event.revision);
     if (!this.#isInPass) this.#hasStateOf(event.revision);
   }
 
@@ -142,14 +142,8 @@ export class Reader {
     expect(revisionsOf(this.view.values())).toEqual(revisionsOf(stored));
   }
 
-  /**
-   * Checks that all matching changes up to the revision have arrived. Keys that changed later are left out. So are those whose
-   * TTL has ended by `lapsedByMs`: an inexact push may leave them to their renewal or expiry.
-   */
-  holdsUpTo(revision: number, lapsedByMs = -Infinity): void {
-    const lapsed = this.#source()
-      .all()
-      .filter((future) => this.#source().fresh(future, lapsedByMs) !== future);
+  /** Checks that all matching changes up to the revision have arrived. Keys that changed later are left out. */
+  holdsUpTo(revision: number): void {
     const expected = new Map<string, number>();
     for (const change of this.#source().latest()) {
       if (change.revision > revision || change.revision <= this.knowsAfter || !this.covers(change.key))
@@ -173,7 +167,6 @@ export class Reader {
     for (const [key, future] of this.view) {
       if (!changedSince.has(key) && (known.has(key) || !forgotten)) present.set(key, future.revision);
     }
-    for (const { key } of lapsed) for (const revisions of [present, expected]) revisions.delete(key);
     expect(sorted(present)).toEqual(sorted(expected));
   }
 }

@@ -193,6 +193,7 @@ export interface ServerClusterOptions {
   readonly peerVersion?: number;
   readonly servers: number;
   readonly seed?: number;
+  readonly electionTimeoutMs?: number;
   readonly logRetainBytes?: number;
   readonly diskCheckEveryMs?: number;
   readonly storeBytesMax?: (id: number) => number | undefined;
@@ -260,7 +261,7 @@ export class ServerCluster {
       ...(filePolicies && { filePolicies }),
       sharesCaWithClients: () => this.#options.sharesCaWithClients === true,
       version: 'test',
-      electionTimeoutMs: 1000,
+      electionTimeoutMs: this.#options.electionTimeoutMs ?? 1000,
       heartbeatIntervalMs: 100,
       logRetainBytes: this.#options.logRetainBytes ?? 64 * 1024 * 1024,
       diskCheckEveryMs: this.#options.diskCheckEveryMs,

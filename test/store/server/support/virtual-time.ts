@@ -14,6 +14,8 @@ export interface ProcessClock {
   wallOffsetMs: number;
   /** The process does nothing until this time, as if it were busy or suspended. */
   stoppedUntilMs: number;
+  /** How much time the monotonic clock has missed, as in a paused virtual machine. */
+  missedMs?: number;
 }
 
 /** Runs everything that waits for a promise. */
@@ -66,7 +68,7 @@ export class VirtualTime {
   environment(clock: ProcessClock): Environment {
     return {
       wallMs: () => 1_700_000_000_000 + this.#nowMs + clock.wallOffsetMs,
-      monotonicMs: () => (this.#nowMs += this.readingTakesMs),
+      monotonicMs: () => (this.#nowMs += this.readingTakesMs) - (clock.missedMs ?? 0),
       random: () => this.random(),
       randomBytes: (count) => Uint8Array.from({ length: count }, () => Math.floor(this.random() * 256)),
       defer: (callback) => {
