@@ -1,7 +1,7 @@
 /** The programs of a small site: a registry of services, settings that change in batches, flags, locks, and all their readers. */
 import { deleteOperation, touchOperation, type Client, type Operation } from '../../src/client/index.ts';
 import type { Rule } from '../history/index.ts';
-import { readBesideBriefKey } from './brief-key.ts';
+import { readBesideBriefKeys } from './brief-keys.ts';
 import { followMirror, followSubscription, listenThenAsk, type Follower } from './followers.ts';
 import { Recorder, type Stage } from './recorder.ts';
 import { Registry, type RegistryOptions } from './registry.ts';
@@ -184,7 +184,7 @@ export class Site {
       this.visits += 1;
     });
     this.#repeat(2000, () => reader.list(`${settings}/**`, 5));
-    this.#repeat(5000, () => readBesideBriefKey(this.#stage, this.#options.writer, this.#keys.brief));
+    this.#repeat(5000, () => readBesideBriefKeys(this.#stage, this.#options.writer, this.#keys.brief));
     this.#followAddress(reader).catch(onError);
     for (const recorder of pinned.map((client) => this.#recorder(client)))
       this.#repeat(300, () =>

@@ -44,13 +44,6 @@ export const feedMutations: readonly Mutation[] = [
     replace: 'const future = present;',
   },
   {
-    name: 'late-entry-expires-live-keys',
-    rule: 'No read calls a key expired whose renewal is still on its way to the server.',
-    file: 'store/server/requests/local-reads.ts',
-    find: 'store.fresh(stored, store.timeMs)',
-    replace: 'store.fresh(stored, clusterMs)',
-  },
-  {
     name: 'enough-keys-not-noticed',
     rule: 'A change that gives a pattern enough values wakes the awaits of that pattern.',
     file: 'store/feed/pattern-waits.ts',

@@ -133,6 +133,13 @@ const faults: readonly Mutation[] = [
     likelySeed: 3,
   },
   {
+    name: 'late-entry-expires-live-keys',
+    rule: 'No read calls a key expired whose renewal is still on its way to the server.',
+    file: 'store/server/requests/local-reads.ts',
+    find: 'store.fresh(stored, store.timeMs)',
+    replace: 'store.fresh(stored, clusterMs)',
+  },
+  {
     name: 'list-waits-for-every-renewal',
     rule: 'An undecided key delays a read only until the next commit.',
     file: 'store/server/requests/local-reads.ts',

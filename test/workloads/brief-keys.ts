@@ -1,10 +1,12 @@
-/** A key whose TTL is shorter than a commit is always undecided. It must hold back no mirror, resume or list of its directory. */
-import { FuturestoreError, type Client } from '../../src/client/index.ts';
+/** Among keys with TTLs of 1 to 99 ms, one is always undecided. They must hold back no mirror, resume or list of their directory. */
+import { FuturestoreError, resolveOperation, type Client } from '../../src/client/index.ts';
 import type { Stage } from './recorder.ts';
 
-/** Readers are held back if they take longer than both of these, on a connection that commits all the while. */
-const patience = { writes: 30, ms: 8000 };
-const renewalsUnderWayMax = 50;
+/** Readers are held back if their connection commits for this long without serving them. A real machine may be busy. */
+const patienceMsOf = ({ isWallClock }: Stage): number => (isWallClock === true ? 8000 : 1000);
+/** A slower write has met a fault, which has delayed the readers too. */
+const writeMsMax = 100;
+const ttlsMs = Array.from({ length: 50 }, (_, at) => 2 * at + 1);
 const timeoutMs = 120_000;
 
 const connectionOf = ({ state }: Client): object | undefined =>
@@ -13,18 +15,6 @@ const connectionOf = ({ state }: Client): object | undefined =>
 /** A fault may fail any of these requests. The trial then proves nothing. */
 const unlessFault = (error: unknown): void => {
   if (!(error instanceof FuturestoreError)) throw error;
-};
-
-const renewUntil = async (signal: AbortSignal, stage: Stage, client: Client, key: string): Promise<void> => {
-  const underWay: Promise<unknown>[] = [];
-  for (let count = 0; !signal.aborted; count += 1) {
-    underWay.push(
-      client.resolve(key, `${count}`, { ttlMs: 1, supersede: true, timeoutMs }).catch(unlessFault),
-    );
-    if (underWay.length > renewalsUnderWayMax) await underWay.shift();
-    await stage.sleep(1);
-  }
-  await Promise.all(underWay);
 };
 
 /** Starts the readers. The result has the names of those that have not been served yet. */
@@ -51,24 +41,29 @@ const startReaders = (signal: AbortSignal, client: Client, pattern: string): Rea
 };
 
 /** Throws if a reader is held back. */
-export const readBesideBriefKey = async (stage: Stage, client: Client, directory: string): Promise<void> => {
+export const readBesideBriefKeys = async (stage: Stage, client: Client, directory: string): Promise<void> => {
   const ending = new AbortController();
-  const renewing = renewUntil(ending.signal, stage, client, `${directory}/brief`);
   const write = (): Promise<unknown> =>
-    client.resolve(`${directory}/steady`, `${stage.nowMs()}`, { supersede: true, timeoutMs });
+    client.batch(
+      ttlsMs.map((ttlMs) =>
+        resolveOperation(`${directory}/${ttlMs}`, `${stage.nowMs()}`, { ttlMs, supersede: true }),
+      ),
+      { timeoutMs },
+    );
   try {
     await write();
-    const [connection, sinceMs] = [connectionOf(client), stage.nowMs()];
+    const connection = connectionOf(client);
     const waiting = startReaders(ending.signal, client, `${directory}/*`);
-    for (let writes = 0; waiting.size > 0 && connectionOf(client) === connection; writes += 1) {
-      if (writes > patience.writes && stage.nowMs() - sinceMs > patience.ms)
-        throw new Error(`a key with a short TTL has held back a ${[...waiting].join(' and a ')}`);
+    for (let writingMs = 0; waiting.size > 0 && connectionOf(client) === connection;) {
+      if (writingMs > patienceMsOf(stage))
+        throw new Error(`keys with short TTLs have held back a ${[...waiting].join(' and a ')}`);
+      const sinceMs = stage.nowMs();
       await write();
+      writingMs += Math.min(stage.nowMs() - sinceMs, writeMsMax);
     }
   } catch (error) {
     unlessFault(error);
   } finally {
     ending.abort();
-    await renewing;
   }
 };
