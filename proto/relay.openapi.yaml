@@ -61,8 +61,8 @@ paths:
       summary: The key's future, in any state
       description: >
         Returns the latest state. With `stale`, returns what the connected server has, which can be slightly older. Once no
-        server has been reachable for 5 s, the relay answers from its cache, but only with a value that is certainly fresh. The answer then
-        has `from`.
+        server has been reachable for 5 s, the relay answers from its cache, but only with a value that is certainly fresh, and that no
+        queued write would change. The answer then has `from`.
       x-reads: true
       parameters:
         - name: key
@@ -554,8 +554,9 @@ paths:
     post:
       summary: Elects one of several clients. The first to claim the key wins, and the others get the winner's name
       description: >
-        The key then holds the winner's name, until `ttl_ms` has passed or a client deletes it. The winner may claim it again,
-        which renews the TTL. If the servers don't answer in time, the answer is UNAVAILABLE (503), and the claim may still be
+        The key then holds the winner's name, until `ttl_ms` has passed or a client deletes it. All requests with one name are one
+        claimant, so give each job its own `as`. The winner may claim it again, which renews the TTL.
+        If the servers don't answer in time, the answer is UNAVAILABLE (503), and the claim may still be
         made. Ask again to learn who has won. A claim that may have expired is never reported as won. If `ttl_ms` is too short for
         the servers to confirm the claim in time, the answer is TIMED_OUT (408).
       requestBody:

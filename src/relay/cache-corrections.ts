@@ -9,7 +9,7 @@ import { matches, parsePattern } from '../protocol/scopes/index.ts';
 import type { Cache } from './cache.ts';
 import type { Follower } from './follower.ts';
 import type { Uplink } from './uplink.ts';
-import { reflectsOperation } from './write-evidence.ts';
+import { makesObsolete, reflectsOperation } from './write-evidence.ts';
 
 /** Two of these are shorter than a reconnect, so a value in doubt is dropped before an outage could serve it. */
 const recheckMs = 2_000;
@@ -31,7 +31,7 @@ const explainsFailure = (cached: Future, operation: Operation, code: ErrorCode):
     return ifAbsent === true || ifRevision !== cached.revision || ifGeneration !== cached.generation;
   if (code === 'ALREADY_SETTLED')
     return cached.state === 'resolved' && !reflectsOperation(operation, cached, undefined);
-  return code !== 'NOT_FOUND' && code !== 'NO_VALUE' && code !== 'OUTCOME_UNKNOWN';
+  return code !== 'NOT_FOUND' && code !== 'NO_VALUE';
 };
 
 export class CacheCorrections {
@@ -61,8 +61,8 @@ export class CacheCorrections {
     if (!this.#follower.isSubscribed(key)) this.#cache.forget(key);
   }
 
-  /** The servers have denied the value. If a subscription may still have it, that fetches it again. */
-  denied(key: string): void {
+  /** Removes a value that is denied, or that the relay may have overwritten. If a subscription may still have it, that fetches it again. */
+  discard(key: string): void {
     if (this.#cache.peek(key) === undefined) return;
     this.#follower.reload(key);
     this.#cache.forget(key);
@@ -86,7 +86,7 @@ export class CacheCorrections {
         hasErrorCode(error, 'PERMISSION_DENIED') ? client.await(key, options) : undefined,
       )
       .catch(() => undefined);
-    if (future === undefined) this.denied(key);
+    if (future === undefined) this.discard(key);
     // Another response may have shown meanwhile that it is outdated.
     else if (this.#cache.peek(key) !== undefined) this.#cache.update(future);
   }
@@ -134,7 +134,12 @@ export class CacheCorrections {
 
   writeFailed(operation: Operation, code: ErrorCode): void {
     const cached = this.#cache.peek(operation.key);
-    if (cached !== undefined && !explainsFailure(cached, operation, code)) this.drop(operation.key);
+    if (cached === undefined) return;
+    // The write may have been applied, and the connection can be lost again before a subscription reports that.
+    if (code === 'OUTCOME_UNKNOWN') {
+      if (makesObsolete(operation, cached)) this.discard(operation.key);
+      else this.drop(operation.key);
+    } else if (!explainsFailure(cached, operation, code)) this.drop(operation.key);
   }
 
   #cachedKeys(patternTexts: readonly string[]): readonly string[] {

@@ -10,6 +10,7 @@ import { Notifier } from './notifier.ts';
 import type { ClusterClock } from './clock.ts';
 import { futureFromRecord, futureToRecord } from './future-record.ts';
 import type { StateDirectory } from './state-directory.ts';
+import { shortensLifetime } from './write-evidence.ts';
 
 const diskKeyPrefix = 'cache/';
 
@@ -22,9 +23,6 @@ const bytesOf = (future: Future): number =>
   (future.value?.length ?? 0) +
   2 * (future.rejection?.message.length ?? 0);
 
-const ttlOf = ({ expiresAtMs, changedAtMs }: Future): number =>
-  expiresAtMs === undefined ? Infinity : expiresAtMs - changedAtMs;
-
 export class Cache {
   readonly #stateDirectory: StateDirectory;
   readonly #clock: ClusterClock;
@@ -34,8 +32,11 @@ export class Cache {
   readonly #entries = new Map<string, Future>();
   #bytes = 0;
   #revision = 0;
-  /** The relay's latest write. A read that was answered just before it can be processed after it, and must not restore the old value. */
-  #lastWrite: { readonly key: string; readonly revision: number } | undefined;
+  /**
+   * The revisions of the relay's latest writes, by key and oldest first. A read or a subscription can deliver an earlier state after a
+   * write, and must not restore the old value.
+   */
+  readonly #writtenRevisions = new Map<string, number>();
   /** Called for each evicted key. */
   onEvicted: (key: string) => void = () => undefined;
   readonly changed = new Notifier();
@@ -97,7 +98,7 @@ export class Cache {
     this.#revision = Math.max(this.#revision, future.revision);
     const before = this.#entries.get(future.key);
     if (before !== undefined && before.revision > future.revision) return;
-    if (this.#lastWrite?.key === future.key && this.#lastWrite.revision > future.revision) return;
+    if ((this.#writtenRevisions.get(future.key) ?? 0) > future.revision) return;
     if (future.state === 'pending' || future.state === 'expired') {
       this.forget(future.key);
       return;
@@ -113,13 +114,14 @@ export class Cache {
 
   /** Invalidates the key after this relay's own write. If the write only prolonged the value, it stays cached with its old expiry. */
   invalidateAfterWrite(operation: Operation, result: OperationResult): void {
-    this.#lastWrite = { key: operation.key, revision: result.revision };
+    this.#writtenRevisions.delete(operation.key);
+    this.#writtenRevisions.set(operation.key, result.revision);
+    const [oldest = ''] = this.#writtenRevisions.keys();
+    if (this.#writtenRevisions.size > this.#entriesMax) this.#writtenRevisions.delete(oldest);
     const before = this.#entries.get(operation.key);
     if (before === undefined || before.revision >= result.revision) return;
     const isReplaced = operation.kind === 'delete' || result.generation !== before.generation;
-    const newTtlMs = 'ttlMs' in operation ? operation.ttlMs : undefined;
-    const mayExpireSooner = newTtlMs !== undefined && newTtlMs < ttlOf(before);
-    if (isReplaced || mayExpireSooner) this.forget(operation.key);
+    if (isReplaced || shortensLifetime(operation, before)) this.forget(operation.key);
   }
 
   forget(key: string): void {
@@ -131,7 +133,7 @@ export class Cache {
   /** Called when the store has gone back or the relay's principal changes, which invalidates everything. */
   clear(): void {
     this.#revision = 0;
-    this.#lastWrite = undefined;
+    this.#writtenRevisions.clear();
     // Iterate over a copy: `forget` notifies listeners, whose reads reorder the map.
     const keys = Array.from(this.#entries.keys());
     for (const key of keys) this.forget(key);

@@ -2,6 +2,8 @@
  * Serves the reads of local programs. An await of a followed key is served from the cache, which has its latest state. All
  * other reads go to the servers. They wait through a reconnect, and only during an outage (`outage.ts`) do fresh values come from the cache.
  *
+ * A cached value is not served while a write in the relay's queue would make it obsolete. It stays cached, because the write may fail.
+ *
  * A key is followed if the relay tracks its changes (`follower.ts`). An alternative is a set of keys; it is complete when all of them
  * have values.
  *
@@ -21,6 +23,8 @@ import type { Follower } from './follower.ts';
 import type { Outage } from './outage.ts';
 import type { ReadingClient, Uplink } from './uplink.ts';
 import type { Cancel, Timers } from './timers.ts';
+import { makesObsolete } from './write-evidence.ts';
+import type { WriteQueue } from './write-queue.ts';
 
 export interface GetResult {
   readonly future: Future | undefined;
@@ -73,7 +77,7 @@ type KeyStatus =
   /** The servers deny this await, or refuse this relay altogether, so the await would fail at once. */
   | { readonly kind: 'refused' }
   | { readonly kind: 'unsettled' }
-  /** The servers have been asked, and have not answered yet. */
+  /** The servers have yet to answer a request for the key, or the relay's own write of it. */
   | { readonly kind: 'loading' };
 
 interface ReadsParts {
@@ -82,6 +86,7 @@ interface ReadsParts {
   readonly cache: Cache;
   readonly corrections: CacheCorrections;
   readonly follower: Follower;
+  readonly queue: WriteQueue;
 }
 
 export class Reads {
@@ -90,15 +95,17 @@ export class Reads {
   readonly #uplink: Uplink;
   readonly #cache: Cache;
   readonly #follower: Follower;
+  readonly #queue: WriteQueue;
   readonly #timers: Timers;
 
-  constructor({ uplink, outage, cache, corrections, follower }: ReadsParts, timers: Timers) {
+  constructor({ uplink, outage, cache, corrections, follower, queue }: ReadsParts, timers: Timers) {
     this.#outage = outage;
     this.#corrections = corrections;
     this.#timers = timers;
     this.#uplink = uplink;
     this.#cache = cache;
     this.#follower = follower;
+    this.#queue = queue;
   }
 
   async get(key: string, stale: boolean, waitOptions: WaitOptions): Promise<GetResult> {
@@ -211,7 +218,13 @@ export class Reads {
       if (hasTimedOut && !isLoading) return nothingAvailable;
       return undefined;
     };
-    const notifiers = [this.#cache.changed, this.#follower.changed, this.#outage.changed, timeout];
+    const notifiers = [
+      this.#cache.changed,
+      this.#follower.changed,
+      this.#outage.changed,
+      this.#queue.changed,
+      timeout,
+    ];
     try {
       await until([this.#outage.changed], () => (this.#outage.isReconnecting ? undefined : true), signal);
       const leftMs = timeoutMs - (this.#timers.monotonicMs() - startedAtMs);
@@ -269,16 +282,27 @@ export class Reads {
 
   #statusInCache(key: string): KeyStatus {
     const future = this.#cache.fresh(key);
+    if (future !== undefined && this.#isObsolete(future)) return { kind: 'loading' };
     if (future !== undefined && hasReadableValue(future)) return { kind: 'resolved' };
     if (future?.state !== 'rejected') return { kind: 'unsettled' };
     const { generation, producer, rejection = { code: 'REJECTED', message: '' } } = future;
     return { kind: 'rejected', rejection: { key, generation, ...rejection, producer } };
   }
 
+  #isObsolete(future: Future): boolean {
+    return this.#queue.operationsOn(future.key).some((operation) => makesObsolete(operation, future));
+  }
+
+  /** The cached future, if it may be served. */
+  #cached(key: string): Future | undefined {
+    const future = this.#cache.fresh(key);
+    return future === undefined || this.#isObsolete(future) ? undefined : future;
+  }
+
   /** A fresh value, during an outage. Never a rejection, because the producer may have tried again since. */
   #cachedOffline(key: string): GetResult | undefined {
     if (!this.#outage.isOngoing) return undefined;
-    const future = this.#cache.fresh(key);
+    const future = this.#cached(key);
     return future?.state === 'resolved' ? { future, fromCache: true } : undefined;
   }
 
@@ -296,7 +320,7 @@ export class Reads {
       const futures: Future[] = [];
       for (const key of keys) {
         if (!this.#mayAwaitFromCache(key)) break;
-        const future = this.#cache.fresh(key);
+        const future = this.#cached(key);
         if (future === undefined || !satisfiesAwait(future, leastGeneration)) break;
         futures.push(future);
       }
@@ -315,7 +339,7 @@ export class Reads {
     if (!alternatives.flat().every((key) => this.#mayAwaitFromCache(key))) return undefined;
     const complete: AwaitedAlternative[] = [];
     for (const [alternative, keys] of alternatives.entries()) {
-      const cachedFutures = keys.flatMap((key) => this.#cache.fresh(key) ?? []);
+      const cachedFutures = keys.flatMap((key) => this.#cached(key) ?? []);
       const futures = cachedFutures.filter((future) => satisfiesAwait(future, leastGeneration));
       if (futures.length === keys.length) complete.push({ alternative, futures });
     }
@@ -331,7 +355,7 @@ export class Reads {
       return await request;
     } catch (error) {
       if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED')
-        for (const key of keys) this.#corrections.denied(key);
+        for (const key of keys) this.#corrections.discard(key);
       if (error instanceof FutureRejectedError && !this.#follower.isSubscribed(error.key))
         this.#cache.forget(error.key);
       throw error;
@@ -349,7 +373,7 @@ export class Reads {
     const finished = new AbortController();
     const either = anySignal([signal, finished.signal]);
     const options = timeoutMs === undefined ? { signal: either } : { signal: either, timeoutMs };
-    const notifiers = [this.#outage.changed, this.#cache.changed];
+    const notifiers = [this.#outage.changed, this.#cache.changed, this.#queue.changed];
     // The slower of the two is aborted. Its rejection is expected.
     const fromCache = until(notifiers, cached, either);
     fromCache.catch(() => undefined);

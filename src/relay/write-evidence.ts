@@ -1,4 +1,4 @@
-/** Infers from a key's current state whether a write was applied, when its response was lost. */
+/** Compares a write with a key's state: whether the write was applied, when its response was lost, and whether it would change the key. */
 import type { Future, Operation } from '../protocol/index.ts';
 import { lifetimeMsOf } from './write-lifetime.ts';
 
@@ -28,6 +28,31 @@ export const reflectsOperation = (
     case 'delete':
     case 'touch':
       return false;
+    default:
+      return operation satisfies never;
+  }
+};
+
+/** Whether the operation's TTL would end the settled future sooner. */
+export const shortensLifetime = (operation: Operation, { expiresAtMs, changedAtMs }: Future): boolean => {
+  const ttlMs = 'ttlMs' in operation ? operation.ttlMs : undefined;
+  return ttlMs !== undefined && ttlMs < (expiresAtMs ?? Infinity) - changedAtMs;
+};
+
+/** Whether the operation would replace, delete or shorten this settled future. Its conditions may hold, so they are ignored. */
+export const makesObsolete = (operation: Operation, future: Future): boolean => {
+  switch (operation.kind) {
+    case 'resolve':
+      if (reflectsOperation(operation, future, undefined)) return shortensLifetime(operation, future);
+      return operation.supersede || future.state !== 'resolved';
+    case 'reject':
+      return operation.supersede || future.state !== 'resolved';
+    case 'declare':
+      return operation.renew;
+    case 'touch':
+      return shortensLifetime(operation, future);
+    case 'delete':
+      return true;
     default:
       return operation satisfies never;
   }

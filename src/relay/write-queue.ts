@@ -13,6 +13,7 @@ import { Notifier, until } from './notifier.ts';
 import { clusterMsAtMost, elapsedMs } from './clock.ts';
 import type { ClusterClock, Moment } from './clock.ts';
 import { operationFromRecord, operationToRecord } from './future-record.ts';
+import { QueuedOperations } from './queued-operations.ts';
 import type { StateDirectory } from './state-directory.ts';
 
 const entryPrefix = 'queue/';
@@ -108,6 +109,7 @@ export class WriteQueue {
   readonly #clock: ClusterClock;
   readonly #limits: QueueLimits;
   readonly #entries = new Map<number, QueuedWrite>();
+  readonly #operations = new QueuedOperations();
   readonly #outcomes = new Map<number, QueuedWriteOutcome>();
   /** By `RequestDigest.id`. */
   readonly #requests = new Map<string, KnownRequest>();
@@ -124,7 +126,10 @@ export class WriteQueue {
   onAcceptedIntoEmptyQueue: (id: number) => void = () => undefined;
   /** Called before any program learns of the result. */
   onCommitted: (operation: Operation, result: Committed) => void = () => undefined;
-  /** Called for each operation of a write that has failed, or of a committed volatile write, before its caller learns of it. */
+  /**
+   * Called for each operation of a write that has failed, or of a committed volatile write, before its caller learns of it. A restart
+   * leaves no trace of a volatile write, so this is also called when one is accepted.
+   */
   onOtherOutcome: (operation: Operation, error: FuturestoreError | undefined) => void = () => undefined;
   /** Notifies when a write is accepted or finishes. */
   readonly changed = new Notifier();
@@ -189,6 +194,11 @@ export class WriteQueue {
 
   entry(id: number): QueuedWrite | undefined {
     return this.#entries.get(id);
+  }
+
+  /** The operations on this key that have no outcome yet, whether sent or not. */
+  operationsOn(key: string): readonly Operation[] {
+    return this.#operations.on(key);
   }
 
   /** Undefined while the write is queued, and for an unknown or evicted number. */
@@ -291,6 +301,7 @@ export class WriteQueue {
     for (const one of operations) checkOperation(one);
     const id = this.#nextId;
     this.#nextId += 1;
+    for (const one of operations) this.onOtherOutcome(one, undefined);
     const volatile: VolatileWrite = { rest };
     const acceptedAt = this.#clock.moment();
     await this.#enqueue({
@@ -328,13 +339,15 @@ export class WriteQueue {
     assert(entry === this.first, `write ${entry.id} has ended before write ${this.first?.id}`);
     const error = completion.state === 'failed' ? completion.error : undefined;
     const outcome = outcomeOf(entry, completion);
+    // Before the sync, so that no crash can leave the cached value on disk without the write that hides it.
+    if (error !== undefined || entry.volatile !== undefined)
+      for (const one of operationsOf(entry)) this.onOtherOutcome(one, error);
     if (entry.volatile === undefined) {
       this.#state.remove(entryPrefix + paddedId(entry.id));
       this.#state.put(outcomePrefix + paddedId(entry.id), outcomeToRecord(outcome));
       if (error !== undefined) await this.#state.synced();
     }
-    if (error !== undefined || entry.volatile !== undefined)
-      for (const one of [entry.operation, ...(entry.volatile?.rest ?? [])]) this.onOtherOutcome(one, error);
+    for (const { key } of operationsOf(entry)) this.#operations.removeFirst(key);
     if (entry.volatile === undefined) {
       this.#replaceWithOutcome(entry, outcome);
       this.#evictOldestOutcomes();
@@ -370,6 +383,7 @@ export class WriteQueue {
     const wasEmpty = this.#entries.size === 0 && this.#unsyncedCount === 0;
     this.#bytes += bytes;
     this.#unsyncedCount += 1;
+    for (const one of operationsOf(entry)) this.#operations.add(one);
     const record = { operation: operationToRecord(operation), acceptedAt, request };
     if (entry.volatile === undefined) this.#state.put(entryPrefix + paddedId(id), record);
     this.#state.put(nextIdRecordName, this.#nextId);
@@ -405,11 +419,17 @@ export class WriteQueue {
       attempts: 0,
       lastError: undefined,
     });
+    this.#operations.add(operation);
     this.#bytes += bytes;
     this.#nextId = Math.max(this.#nextId, id + 1);
     this.#rememberRequest(request, id, Promise.resolve());
   }
 }
+
+const operationsOf = ({ operation, volatile }: QueuedWrite): readonly Operation[] => [
+  operation,
+  ...(volatile?.rest ?? []),
+];
 
 const outcomeOf = ({ id, operation, request }: QueuedWrite, completion: Completion): QueuedWriteOutcome => ({
   id,

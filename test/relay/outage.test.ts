@@ -1,6 +1,8 @@
 /** When the cache may answer, and what it must have forgotten by then. */
+import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { FuturestoreError } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
 import { relayLimits } from '../../src/relay/index.ts';
 import { Notifier } from '../../src/relay/notifier.ts';
@@ -170,6 +172,119 @@ describe('the cache', () => {
     expect(await get('nodes/kept')).toMatchObject({ body: { from: 'cache' } });
   });
 
+  const write = (kind: string, body: object): Promise<Reply> =>
+    relay.post(`/v1/${kind}`, { key: 'nodes/a', wait: 'queued', ...body });
+  const follow = (): Promise<Reply> => relay.post('/v1/available', { alternatives: [['nodes/a']] });
+  const restartInOutage = async (): Promise<void> => {
+    await relay.close();
+    relay = await startRelay();
+    startOutage();
+  };
+  /** For each kind of read, whether it finds a value. */
+  const served = async (key = 'nodes/a'): Promise<boolean[]> => {
+    const awaits = [{ keys: [key] }, { any_of: [['nodes/none'], [key]] }, { keys: [key], at_least: 1 }];
+    const replies = await Promise.all([
+      get(key, 1),
+      relay.ask(`/v1/futures/${key}?timeout_ms=1&stale=true`),
+      ...awaits.map((body) => relay.post('/v1/await', { ...body, timeout_ms: 1 })),
+    ]);
+    const { body } = await relay.post('/v1/available', { alternatives: [[key]], timeout_ms: 0 });
+    return [
+      ...replies.map(({ status }) => status === 200),
+      (body as { available: number[] }).available.length > 0,
+    ];
+  };
+  const expectServed = async (isServed: boolean, key?: string): Promise<void> =>
+    expect(await served(key)).toEqual(Array.from({ length: 6 }, () => isServed));
+
+  const outdating = [
+    ['resolve', { value: 'new', supersede: true }],
+    ['resolve', { value: 'old', sensitive: true, supersede: true }],
+    ['resolve', { value: 'old', ttl_ms: 3_600_000 }],
+    ['reject', { supersede: true }],
+    ['declare', { renew: true }],
+    ['touch', { ttl_ms: 3_600_000 }],
+    ['delete', {}],
+  ] as const;
+
+  test.each(outdating)(
+    'serves no value that a queued %s outdates, also after a restart: %j',
+    async (kind, body) => {
+      await follow();
+      await disconnect();
+      startOutage();
+      expect(await write(kind, body)).toMatchObject({ status: 202 });
+      await expectServed(false);
+      await restartInOutage();
+      await expectServed(false);
+      await expectServed(true, 'nodes/kept');
+    },
+  );
+
+  test.each(outdating)('serves no value that a committed %s has outdated: %j', async (kind, body) => {
+    expect(await write(kind, body)).toMatchObject({ status: 200 });
+    await disconnect();
+    await restartInOutage();
+    await expectServed(false);
+  });
+
+  test('serves a value that the queued writes repeat, or cannot replace', async () => {
+    await disconnect();
+    startOutage();
+    await write('declare', {});
+    await write('resolve', { value: 'old', supersede: true });
+    await write('resolve', { value: 'new' });
+    await write('reject', {});
+    await expectServed(true);
+  });
+
+  test('serves a value again once the write that would have outdated it has failed', async () => {
+    expect(await write('delete', { if_generation: 9 })).toMatchObject({ status: 409 });
+    await disconnect();
+    startOutage();
+    await expectServed(true);
+  });
+
+  test('lists nothing, and matches no pattern', async () => {
+    await disconnect();
+    startOutage();
+    const listed = await relay.ask('/v1/futures?pattern=nodes/*&timeout_ms=1');
+    const matched = await relay.post('/v1/await', { pattern: 'nodes/*', at_least: 1, timeout_ms: 1 });
+    for (const { body } of [listed, matched]) expect(body).toHaveProperty('error');
+  });
+
+  test('does not answer for a followed key while a write of it is on its way', async () => {
+    await follow();
+    const sent = vi.spyOn(relay.clients[0] as Client, 'batch');
+    const stop = new AbortController();
+    sent.mockImplementationOnce(async () => {
+      await once(stop.signal, 'abort');
+      throw new FuturestoreError('INVALID_ARGUMENT', 'refused');
+    });
+    await write('delete', { timeout_ms: 1 });
+    expect((await relay.post('/v1/await', { keys: ['nodes/a'] })).body).not.toHaveProperty('from');
+    expect(
+      (await relay.post('/v1/available', { alternatives: [['nodes/a']], timeout_ms: 0 })).body,
+    ).toMatchObject({ available: [] });
+    const available = follow();
+    stop.abort();
+    expect((await available).body).toMatchObject({ available: [0] });
+  });
+
+  test('forgets a followed value that a write with an unknown outcome may have replaced', async () => {
+    await follow();
+    const client = relay.clients[0] as Client;
+    // The connection is lost before a subscription reports anything.
+    const subscribe = client.subscribe.bind(client);
+    vi.spyOn(client, 'subscribe').mockImplementation(() => subscribe('nodes/none'));
+    vi.spyOn(client, 'batch').mockRejectedValue(new FuturestoreError('OUTCOME_UNKNOWN', 'lost'));
+    const { body } = await write('resolve', { value: 'new', supersede: true });
+    expect(body).toMatchObject({ error: { code: 'OUTCOME_UNKNOWN' } });
+    await disconnect();
+    startOutage();
+    await expectServed(false);
+  });
+
   test('keeps the values outside a page of a listing', async () => {
     await relay.ask('/v1/futures?pattern=nodes/*&limit=1');
     await relay.ask('/v1/futures?pattern=nodes/*&after=nodes/a');
@@ -183,6 +298,7 @@ describe('the cache', () => {
     client.get = async (...parameters) => {
       const future = await read(...parameters);
       await relay.post('/v1/delete', { key: 'nodes/a' });
+      await relay.post('/v1/resolve', { key: 'nodes/later', value: 'new' });
       return future;
     };
     await get('nodes/a');
