@@ -36,7 +36,7 @@ export function marked(contentType: string, session: string): string {
   return result.length <= limits.contentTypeBytesMax ? result : marked(defaultContentType, session);
 }
 
-/** A lock with the caller's value has this mark. No claimant may take it for its own claim, even if the value is its name. */
+/** The mark of a lock with the caller's value, and of the command's claims. No other claimant may take it for its own claim, even if the value is its name. */
 export const markedAsLock = (contentType: string, id: string): string => `${contentType}; lock=${id}`;
 
 export const isLock = ({ contentType }: Pick<Future, 'contentType'>): boolean =>

@@ -13,7 +13,7 @@ import { FuturestoreError, defaultContentType, hasErrorCode, markExpired } from 
 import type { Future, Operation, OperationResult } from '../protocol/index.ts';
 import type { ClientEnvironment } from './base/index.ts';
 import { TimedOutError } from './base/index.ts';
-import { holderOf, isLock, marked, nextStep, unmarked } from './claim-holders.ts';
+import { holderOf, isLock, marked, markedAsLock, nextStep, unmarked } from './claim-holders.ts';
 import type { ClaimSessions } from './claim-holders.ts';
 import { resolveOperation } from './operations.ts';
 import type { RequestOptions } from './requests.ts';
@@ -26,11 +26,6 @@ export interface ClaimOptions extends RequestOptions {
    * its realm. With this option, every program that passes the same name counts as the same holder. Without it, each client is its own.
    */
   readonly as?: string;
-  /**
-   * Treats the default name like one from `as`. Each run of the command is a new client, but the same holder.
-   * @internal
-   */
-  readonly byName?: boolean;
   /** After this many milliseconds the claim ends, unless it is repeated. Absent: never, or when the claim that is repeated ends. */
   readonly ttlMs?: number;
 }
@@ -73,6 +68,8 @@ export interface ClaimPort {
   restoreFloor?(): Promise<number>;
   /** Absent: all claimants with one name are one holder. */
   readonly sessions?: ClaimSessions | undefined;
+  /** 32 random hex digits, for a claimant whose claim outlasts its session. Nobody else can renew that claim or take it over. */
+  readonly claimantId?: string;
 }
 
 /** How much faster than a local clock cluster time may run. It is adjusted by at most a thousandth, and quartz adds far less. */
@@ -104,14 +101,13 @@ export async function claimKey(
     const existingClaim = future?.state === 'resolved' ? future : undefined;
     if (existingClaim !== undefined) {
       const winner = textOf(existingClaim);
-      const standing =
-        winner === name && !isLock(existingClaim) ? await takeOverIfFree(existingClaim, port) : 'lost';
+      const standing = winner === name ? await takeOverIfFree(existingClaim, port) : 'lost';
       if (standing === 'lost') return { won: false, winner };
       if (standing === 'read again') continue;
     }
     if (lateAnswers === lateAnswersMax) throw notConfirmedError(key, ttlMs);
     try {
-      const operation = claimOperation(key, name, ttlMs, existingClaim, port.sessions);
+      const operation = claimOperation(key, name, ttlMs, existingClaim, port);
       const held = await writeClaim(operation, existingClaim, port);
       // Asked after the write, which may have waited through the restore.
       const floor = (await port.restoreFloor?.()) ?? 0;
@@ -136,7 +132,9 @@ export async function claimKey(
 
 /** For a claim with this client's name, which another client may hold. */
 async function takeOverIfFree(claim: Future, port: ClaimPort): Promise<'own' | 'lost' | 'read again'> {
-  const { sessions } = port;
+  const { sessions, claimantId } = port;
+  if (claimantId !== undefined) return claim.contentType === newContentType(port) ? 'own' : 'lost';
+  if (isLock(claim)) return 'lost';
   // A sealed value must not be replaced by plain text.
   if (sessions === undefined || claim.sealed !== undefined) return 'own';
   const step = await nextStep(claim, sessions);
@@ -186,17 +184,22 @@ async function rewrite(claim: Future, contentTypes: readonly string[], port: Cla
   }
 }
 
+function newContentType({ sessions, claimantId }: ClaimPort): string {
+  if (claimantId !== undefined) return markedAsLock(defaultContentType, claimantId);
+  return sessions === undefined ? defaultContentType : marked(defaultContentType, sessions.current());
+}
+
 function claimOperation(
   key: string,
   name: string,
   ttlMs: number | undefined,
   existingClaim: Future | undefined,
-  sessions: ClaimSessions | undefined,
+  port: ClaimPort,
 ): Resolve {
   // A renewal keeps the content type and sensitivity, because otherwise the store would treat it as a different value.
   const attributes =
     existingClaim === undefined
-      ? sessions && { contentType: marked(defaultContentType, sessions.current()) }
+      ? { contentType: newContentType(port) }
       : { contentType: existingClaim.contentType, sensitive: existingClaim.sensitive };
   return resolveOperation(key, name, { ...attributes, ...(ttlMs !== undefined && { ttlMs }) });
 }

@@ -40,7 +40,7 @@ export class ClientClaims {
 
   async claim(key: string, options: ClaimOptions): Promise<Claim> {
     if (this.#leaving !== undefined) throw clientClosed();
-    const isByName = (options.as ?? undefined) !== undefined || options.byName === true;
+    const isByName = (options.as ?? undefined) !== undefined;
     let hasWaited = false;
     const port = this.#portOf(key, this.#parts.sender.sharedDeadline(options), () => (hasWaited = true));
     const call = claimKey(key, options, isByName ? { ...port, sessions: undefined } : port);

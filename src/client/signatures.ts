@@ -164,7 +164,6 @@ export const clientSignatures = {
     options: optionalOptions<ClaimOptions>({
       ...request,
       as: nullable(string),
-      byName: flag,
       ttlMs: optionalNumber,
     }),
   },

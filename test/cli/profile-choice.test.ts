@@ -53,15 +53,13 @@ describe('the relay', () => {
     expect(outcome).toMatchObject({ code: 0, relays: ['/run/x/relay.sock'], profiles: [] });
   });
 
-  test('has its own identity, so a token gets a warning', async () => {
+  test('has its own identity, so a token is refused', async () => {
     const outcome = await runCommand(['get', 'a', '--token-file', 't'], {
       client: get,
       relay: '/run/r.sock',
     });
-    expect([outcome.code, outcome.stderr]).toEqual([
-      0,
-      expect.stringContaining('--token-file has no effect'),
-    ]);
+    expect(outcome).toMatchObject({ code: 2, stdout: '', relays: [] });
+    expect(outcome.stderr).toContain('--token-file cannot be used through the relay');
   });
 
   test('is used where the profile says so', async () => {

@@ -203,11 +203,11 @@ describe('await', () => {
     ]);
   });
 
-  test('--owes says that a relay does not pass it on', async () => {
+  test('--owes is refused through a relay, which would not pass it on', async () => {
     const client = { await: () => Promise.resolve({ futures: [future('a')] }) };
     const outcome = await runCommand(['await', 'a', '--owes', 'x'], { client, relay: '/run/relay.sock' });
-    expect(outcome).toMatchObject({ code: 0, stdout: 'value of a' });
-    expect(outcome.stderr).toContain('--owes has no effect through a relay');
+    expect(outcome).toMatchObject({ code: 2, stdout: '' });
+    expect(outcome.stderr).toContain('--owes needs a direct connection');
   });
 
   test('--at-least waits for some of the keys, and prints all that have values', async () => {

@@ -187,9 +187,9 @@ describe('claim', () => {
     [false, 7],
   ])('prints who has the key; if won is %s, the exit code is %i', async (won, code) => {
     const client = { claim: () => Promise.resolve({ won, winner: 'web1' }) };
-    const plain = await runCommand(['claim', 'roles/primary'], { client });
+    const plain = await runCommand(['claim', 'roles/primary', '--as', 'me'], { client });
     expect(plain).toMatchObject({ code, stdout: 'web1\n', stderr: '' });
-    expect(plain.calls[0]).toEqual(['claim', 'roles/primary', { timeoutMs: 30_000, byName: true }]);
+    expect(plain.calls[0]).toEqual(['claim', 'roles/primary', { timeoutMs: 30_000, as: 'me' }]);
     const more = ['--as', 'web1', '--ttl', '5m', '--json'];
     const outcome = await runCommand(['claim', 'roles/primary', ...more], { client });
     expect(outcome.calls[0]?.[2]).toEqual({ timeoutMs: 30_000, ttlMs: 300_000, as: 'web1' });

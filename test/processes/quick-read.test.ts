@@ -54,8 +54,7 @@ const printed = async (
   const written: Uint8Array[] = [];
   const stdout = { write: (data: string | Uint8Array) => written.push(Buffer.from(data)) };
   const socket = quickRoute(commandLine, { variables, workingDirectory: cluster.path() });
-  const isDone =
-    socket !== undefined && (await quickRead(commandLine, socket, { stdout, stderr: { write: () => true } }));
+  const isDone = socket !== undefined && (await quickRead(commandLine, socket, { stdout }));
   if (!isDone) expect(written).toEqual([]);
   return isDone ? Buffer.concat(written) : undefined;
 };

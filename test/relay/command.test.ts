@@ -1,12 +1,13 @@
 import { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { rmSync, writeFileSync } from 'node:fs';
-import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RelayClient } from '../../src/cli/command/relay-client.ts';
+import { currentAnswer, type ReadAnswer } from '../../src/cli/command/relay-reads.ts';
 import { quickRead } from '../../src/cli/futures/quick-read.ts';
 import { run } from '../../src/cli/index.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
-import { relayOfProfile } from '../../src/client/index.ts';
+import { Client, FuturestoreError, relayOfProfile } from '../../src/client/index.ts';
 import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { Site, eventually } from './support/site.ts';
 import type { RunningRelay } from './support/site.ts';
@@ -240,12 +241,12 @@ describe('through the relay', () => {
     await eventually('nobody waits', () => site.server.status().waits === 0);
   });
 
-  test('while no server can be reached, values come from the cache, and writes say that they are queued', async () => {
+  test('while no server can be reached, stale values come from the cache, and writes say that they are queued', async () => {
     await command('relay', ['resolve', 'nodes/a', 'one']);
     await command('relay', ['get', 'nodes/a']);
     await site.away();
     await relay.connected(false);
-    expect(await command('relay', ['get', 'nodes/a'])).toMatchObject({ code: 0, stdout: 'one' });
+    expect(await command('relay', ['get', 'nodes/a', '--stale'])).toMatchObject({ code: 0, stdout: 'one' });
     expect((await command('relay', ['get', 'nodes/b', '--timeout', '20ms'])).code).toBe(6);
     const queued = await command('relay', ['resolve', 'nodes/b', 'two', '--timeout', '20ms']);
     expect(queued.code).toBe(4);
@@ -297,28 +298,110 @@ test('turn waits for a relay that is not running yet, and then for its first con
 });
 
 // Promise: relay-cache
-test('get and await report that a value came from the cache, and print the same value', async () => {
-  await command('relay', ['resolve', 'nodes/a', 'one']);
-  expect(await command('relay', ['get', 'nodes/a'])).toEqual({ code: 0, stdout: 'one', stderr: '' });
-  await site.away();
-  await relay.connected(false);
-  const stderr = "futurestore: nodes/a came from the relay's cache, and may have changed since\n";
-  const json = { key: 'nodes/a', value: 'one', from: 'cache' };
-  for (const verb of ['get', 'await']) {
-    expect(await command('relay', [verb, 'nodes/a'])).toEqual({ code: 0, stdout: 'one', stderr });
-    expect(JSON.parse((await command('relay', [verb, 'nodes/a', '--json'])).stdout)).toMatchObject(json);
-    const written = { stdout: '', stderr: '' };
-    await quickRead([verb, 'nodes/a'], relay.socket, {
-      stdout: { write: (data) => (written.stdout += String(data)) },
-      stderr: { write: (data) => (written.stderr += String(data)) },
+describe('a cached value', () => {
+  const reads = [['get'], ['await'], ['await', '--any', 'nodes/b'], ['await', '--at-least', '1', 'nodes/b']];
+  const isQuick = (verb: string): Promise<boolean> =>
+    quickRead([verb, 'nodes/a'], relay.socket, { stdout: { write: () => true } });
+  const startOutage = async (): Promise<void> => {
+    await site.away();
+    await relay.connected(false);
+    expect((await relay.ask('/v1/futures/nodes/a')).body).toMatchObject({ from: 'cache' });
+  };
+
+  beforeEach(async () => {
+    await command('relay', ['resolve', 'nodes/a', 'one']);
+    await command('relay', ['get', 'nodes/a']);
+  });
+
+  test('is printed in an outage only with --stale', async () => {
+    await startOutage();
+    for (const words of reads) {
+      expect(await command('relay', [...words, 'nodes/a', '--timeout', '1ms'])).toMatchObject({
+        code: 6,
+        stdout: '',
+        stderr: expect.stringContaining('--stale') as unknown,
+      });
+      const { stdout, ...rest } = await command('relay', [...words, 'nodes/a', '--stale', '--json']);
+      expect(rest).toEqual({ code: 0, stderr: '' });
+      expect([JSON.parse(stdout)].flat()).toMatchObject([{ key: 'nodes/a', value: 'one', from: 'cache' }]);
+    }
+    expect([await isQuick('get'), await isQuick('await')]).toEqual([false, false]);
+  });
+
+  test('is not what a read returns that has waited for the end of an outage', async () => {
+    await site.connect().resolve('nodes/a', 'two', { supersede: true });
+    await startOutage();
+    const asked = vi.spyOn(RelayClient.prototype, 'relayStatus');
+    const ran = reads.map((words) => command('relay', [...words, 'nodes/a', '--timeout', '1h']));
+    await eventually('all have found the outage', () => new Set(asked.mock.contexts).size === reads.length);
+    await site.back();
+    for (const one of await Promise.all(ran))
+      expect(one).toMatchObject({ code: 0, stdout: expect.stringMatching(/two\n?$/) as unknown });
+  });
+
+  test('of a followed key is current while the relay is connected', async () => {
+    await relay.post('/v1/available', { alternatives: [['nodes/a']] });
+    expect((await relay.post('/v1/await', { keys: ['nodes/a'] })).body).toMatchObject({ from: 'cache' });
+    const line = ['await', 'nodes/a', '--json'];
+    expect(await command('relay', line)).toEqual(await command('direct', line));
+  });
+
+  test('is discarded if the relay has reconnected since its answer', async () => {
+    const answers: ReadAnswer[] = [{ from: 'cache' }, { from: 'cache' }, { futures: [] }];
+    let since = 0;
+    const answer = await currentAnswer(
+      () => Promise.resolve(answers.shift() ?? expect.unreachable()),
+      () => Promise.resolve({ connected: true, since: String((since += 1)) }),
+      {},
+    );
+    expect(answer).toEqual({ futures: [] });
+  });
+});
+
+// Promise: claims
+describe.each(['relay', 'direct'] as const)('claim (%s)', (way) => {
+  const key = 'nodes/primary';
+  const claim = (...words: string[]): Promise<Ran> => command(way, ['claim', key, ...words]);
+
+  test.each([[[]], [['--ttl', '1h']]])(
+    'without --as has one winner, until the key is deleted: %j',
+    async (ttl) => {
+      const codes = (await Promise.all([claim(...ttl), claim(...ttl), claim(...ttl)])).map(
+        ({ code }) => code,
+      );
+      expect(codes.toSorted((one, other) => one - other)).toEqual([0, 7, 7]);
+      for (const words of [ttl, ['--as', 'web1']])
+        expect(await claim(...words)).toEqual({
+          code: 7,
+          stdout: 'web1\n',
+          stderr: expect.stringContaining('the same --as') as unknown,
+        });
+      expect(await site.connect().claim(key)).toEqual({ won: false, winner: 'web1' });
+      await command(way, ['delete', key]);
+      expect(await claim(...ttl)).toEqual({ code: 0, stdout: 'web1\n', stderr: '' });
+    },
+  );
+
+  test('with --as is renewed by the same name, and not taken by a call without it', async () => {
+    for (const _ of [1, 2])
+      expect(JSON.parse((await claim('--as', 'web1', '--ttl', '1h', '--json')).stdout)).toMatchObject({
+        won: true,
+        generation: 1,
+      });
+    expect(await claim()).toMatchObject({ code: 7 });
+  });
+
+  test('recognises its own write, whose outcome was unknown', async () => {
+    const { prototype } = way === 'relay' ? RelayClient : Client;
+    const writer: Pick<RelayClient, 'batch'> = prototype;
+    const batch = vi.spyOn(writer, 'batch');
+    batch.mockImplementationOnce(async function (this: typeof writer, operations, options) {
+      await this.batch(operations, options);
+      throw new FuturestoreError('OUTCOME_UNKNOWN', 'the answer was lost');
     });
-    expect(written).toEqual({ stdout: 'one', stderr });
-  }
-  for (const option of [['--any'], ['--at-least', '1']]) {
-    const ran = await command('relay', ['await', ...option, 'nodes/a', 'nodes/b', '--json']);
-    expect(ran.stderr).toBe(stderr);
-    expect(JSON.parse(ran.stdout)).toMatchObject([json]);
-  }
+    expect(await claim('--ttl', '1h')).toEqual({ code: 0, stdout: 'web1\n', stderr: '' });
+    expect(batch).toHaveBeenCalledTimes(3);
+  });
 });
 
 // Promise: claims
@@ -333,7 +416,6 @@ test.each(['relay', 'direct'] as const)(
     expect(rest).toEqual({ key: 'nodes/primary', won: true, winner: 'web1', generation: 1 });
     expect(validForMs).toBeGreaterThan(3_500_000);
     expect(Date.parse(validUntil)).toBeLessThan(Date.now() + 3_600_000);
-    expect(await command(way, ['claim', 'nodes/primary'])).toEqual({ code: 0, stdout: 'web1\n', stderr: '' });
   },
 );
 

@@ -1,12 +1,11 @@
 /** Shared by all client commands: the common options, their parsing, and the connection. */
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { cacheNotice } from './cache-notice.ts';
 import type { CommandClient, CommandEnvironment, FuturesClient } from './environment.ts';
 import { printableJson } from '../../lib/text/index.ts';
 import { formatDuration, FuturestoreError, parseDuration } from '../../protocol/index.ts';
 import type { ErrorCode } from '../../protocol/index.ts';
-import { badOption } from './exit-codes.ts';
+import { badOption, UsageError } from './exit-codes.ts';
 import { shellWord, escapeForTerminal } from './output.ts';
 import { locateProfile, withSocketAdvice } from './profile-location.ts';
 import { profileVariable, socketVariable } from './profile-places.ts';
@@ -164,14 +163,10 @@ export const withFuturesClient = async (
   const socket = await relaySocket(environment, options);
   if (socket !== undefined) {
     if (options.tokenFile !== undefined)
-      warningPrinter(environment)(
-        '--token-file has no effect through a relay: specify a profile with --profile',
+      throw new UsageError(
+        `--token-file cannot be used through the relay at ${socket}, which has its own identity: name a profile without a relay with --profile`,
       );
-    const relay = await environment.connectToRelay(socket);
-    return use(relay).finally(() => {
-      const cachedKeys = [...(relay.cachedKeys ?? [])];
-      if (cachedKeys.length > 0) warningPrinter(environment)(cacheNotice(cachedKeys));
-    });
+    return use(await environment.connectToRelay(socket));
   }
   await withClient(environment, options, async (client) => {
     try {

@@ -86,7 +86,7 @@ export interface FuturesClient {
   ): Promise<readonly { readonly futures: readonly Future[] }[]>;
   claim(
     key: string,
-    options: RequestOptions & { readonly as?: string; readonly byName?: boolean; readonly ttlMs?: number },
+    options: RequestOptions & { readonly as: string; readonly ttlMs?: number },
   ): Promise<Claim>;
   batch(operations: readonly Operation[], options: RequestOptions): Promise<WriteResult>;
   /** `sealedFor`: the readers who can decrypt the value, as node names or selectors such as role=web. */
@@ -101,10 +101,10 @@ export interface FuturesClient {
   clock?(options: RequestOptions): Promise<number>;
   /** This client's own permissions. Not available through a relay. */
   rights?(options: RequestOptions): Promise<AccessState>;
-  /** Relay only: the keys of all futures that came from the relay's cache. */
-  readonly cachedKeys?: ReadonlySet<string>;
-  /** Relay only: whether a future that this client has returned came from the relay's cache. */
+  /** Relay only: whether a future that a `stale` read has returned came from the relay's cache. */
   isFromCache?(future: Future): boolean;
+  /** Relay only: a client whose awaits accept cached values during an outage. */
+  withStaleAwaits?(): FuturesClient;
   /** Relay only: its principal, as 'realm:name'. Undefined before its first connection; throws if that was refused. */
   identify?(): Promise<string | undefined>;
   /** Relay only: POST /v1/turn. Relays of earlier releases answer NOT_FOUND. */

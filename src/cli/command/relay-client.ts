@@ -29,19 +29,19 @@ import {
 } from './relay-http.ts';
 import type { RelayRequest, WriteAnswer } from './relay-http.ts';
 import { errorFromJson, eventFromJson, futureFromJson, operationAsJson } from './relay-json.ts';
-import type { JsonError, JsonEvent, JsonFuture } from './relay-json.ts';
+import type { JsonEvent, JsonFuture } from './relay-json.ts';
 import { mirrorThroughRelay } from './relay-mirror.ts';
+import { currentAnswer, futuresOf } from './relay-reads.ts';
+import type { ReadAnswer, ReadLimits, RelayConnection } from './relay-reads.ts';
 import { RelayStream } from './relay-stream.ts';
 
 /** The response to GET /v1/status. */
-export interface RelayStatus {
-  readonly connected: boolean;
+export interface RelayStatus extends RelayConnection {
   readonly server: string | null;
   readonly cluster_id: string | null;
   readonly principal: string | null;
   readonly version: string;
   readonly queue: { readonly oldest_ms: number };
-  readonly last_error?: JsonError;
 }
 
 interface AwaitManyOptions {
@@ -52,23 +52,21 @@ interface AwaitManyOptions {
 
 type SealedResult = OperationResult & { readonly sealedFor: readonly string[] };
 
-/** The response to a read. */
-interface ReadAnswer {
-  readonly future?: JsonFuture;
-  readonly futures?: readonly JsonFuture[];
-  readonly from?: 'cache';
-}
-
 export class RelayClient implements FuturesClient {
-  readonly cachedKeys = new Set<string>();
   readonly #socket: string;
+  readonly #hasStaleAwaits: boolean;
   #state: FuturesClient['state'] = { kind: 'connected' };
   /** The id of this process's lease (`lifeline` in the API): an open request, by which the relay notices when the process exits. */
   #lease: Promise<string> | undefined;
   readonly #cachedFutures = new WeakSet<Future>();
 
-  constructor(socket: string) {
+  constructor(socket: string, { hasStaleAwaits = false } = {}) {
     this.#socket = socket;
+    this.#hasStaleAwaits = hasStaleAwaits;
+  }
+
+  withStaleAwaits(): RelayClient {
+    return new RelayClient(this.#socket, { hasStaleAwaits: true });
   }
 
   get state(): FuturesClient['state'] {
@@ -79,9 +77,13 @@ export class RelayClient implements FuturesClient {
     key: string,
     { timeoutMs, stale }: { readonly timeoutMs?: number; readonly stale?: boolean },
   ): Promise<Future | undefined> {
-    const path = `/v1/futures/${encodeURIComponent(key)}${queryOf({ timeout_ms: timeoutMs, stale })}`;
+    const path = `/v1/futures/${encodeURIComponent(key)}`;
+    const futures = this.#read({ timeoutMs }, stale === true, (leftMs) => ({
+      method: 'GET',
+      path: path + queryOf({ timeout_ms: leftMs, stale }),
+    }));
     try {
-      return (await this.#read({ method: 'GET', path, timeoutMs }))[0];
+      return (await futures)[0];
     } catch (error) {
       if (error instanceof FuturestoreError && error.code === 'NOT_FOUND') return undefined;
       throw error;
@@ -118,9 +120,9 @@ export class RelayClient implements FuturesClient {
       readonly leastGeneration?: number;
     },
   ): Promise<{ readonly futures: readonly Future[] }> {
-    const { timeoutMs, signal, leastGeneration } = options;
-    const body = { any_of: anyOf, timeout_ms: timeoutMs, least_generation: leastGeneration };
-    return { futures: await this.#read({ method: 'POST', path: '/v1/await', body, timeoutMs, signal }) };
+    return {
+      futures: await this.#await({ any_of: anyOf, least_generation: options.leastGeneration }, options),
+    };
   }
 
   awaitMany(pattern: string, options: AwaitManyOptions): Promise<readonly Future[]>;
@@ -133,8 +135,7 @@ export class RelayClient implements FuturesClient {
     { atLeast, timeoutMs, signal }: AwaitManyOptions,
   ): Promise<readonly Future[] | readonly { readonly futures: readonly Future[] }[]> {
     const selection = typeof what === 'string' ? { pattern: what } : { keys: what.anyOf };
-    const body = { ...selection, at_least: atLeast, timeout_ms: timeoutMs };
-    const futures = await this.#read({ method: 'POST', path: '/v1/await', body, timeoutMs, signal });
+    const futures = await this.#await({ ...selection, at_least: atLeast }, { timeoutMs, signal });
     if (typeof what === 'string') return futures;
     // Each key of `anyOf` is an alternative of its own, and gets its own result.
     return futures.map((future) => ({ futures: [future] }));
@@ -144,22 +145,32 @@ export class RelayClient implements FuturesClient {
     return this.#cachedFutures.has(future);
   }
 
-  async #read(call: RelayRequest): Promise<readonly Future[]> {
-    const answer = (await this.#requestJson(call)) as ReadAnswer;
-    const futures = (answer.future === undefined ? (answer.futures ?? []) : [answer.future]).map(
-      futureFromJson,
-    );
-    if (answer.from !== 'cache') return futures;
-    for (const future of futures) {
-      this.#cachedFutures.add(future);
-      this.cachedKeys.add(future.key);
-    }
+  #await(body: Readonly<Record<string, unknown>>, limits: ReadLimits): Promise<readonly Future[]> {
+    return this.#read(limits, this.#hasStaleAwaits, (leftMs) => ({
+      method: 'POST',
+      path: '/v1/await',
+      body: { ...body, timeout_ms: leftMs },
+    }));
+  }
+
+  async #read(
+    limits: ReadLimits,
+    isStale: boolean,
+    requestFor: (timeoutMs: number | undefined) => RelayRequest,
+  ): Promise<readonly Future[]> {
+    const ask = async (timeoutMs: number | undefined): Promise<ReadAnswer> =>
+      (await this.#requestJson({ ...requestFor(timeoutMs), timeoutMs, signal: limits.signal })) as ReadAnswer;
+    const answer = await (isStale
+      ? ask(limits.timeoutMs)
+      : currentAnswer(ask, () => this.relayStatus(), limits));
+    const futures = futuresOf(answer).map(futureFromJson);
+    if (isStale && answer.from === 'cache') for (const future of futures) this.#cachedFutures.add(future);
     return futures;
   }
 
   async claim(
     key: string,
-    options: { readonly as?: string; readonly ttlMs?: number; readonly timeoutMs?: number },
+    options: { readonly as: string; readonly ttlMs?: number; readonly timeoutMs?: number },
   ): Promise<Claim> {
     const { as, ttlMs } = options;
     return claimThroughRelay(key, ttlMs, async (spentMs) => {

@@ -1,7 +1,7 @@
 /** `futurestore await --blocking`: declares which keys a script settles only after its await returns. */
 import { isBookkeepingKey, nodeKeysPattern } from '../../protocol/keys/index.ts';
 import type { CommandEnvironment, FuturesClient } from '../command/environment.ts';
-import { failure, warningPrinter } from '../command/command-options.ts';
+import { failure } from '../command/command-options.ts';
 
 export interface BlockingOptions {
   readonly blocking?: true;
@@ -26,22 +26,19 @@ export const blockingOf = async (
 ): Promise<Blocking | undefined> => {
   if (blocking !== true && owes === undefined) return undefined;
   // Only a direct connection to the servers has `clock`.
-  const isThroughRelay = client.clock === undefined;
-  if (owes !== undefined && isThroughRelay)
-    warningPrinter(environment)('--owes has no effect through a relay: specify a profile with --profile');
+  if (client.clock === undefined)
+    throw await failure(
+      'INVALID_ARGUMENT',
+      `${owes === undefined ? '--blocking' : '--owes'} needs a direct connection to the servers: specify a profile with --profile`,
+    );
+  // Wait for a connection, from which the client learns its principal.
+  if (owes === undefined) await client.clock({ timeoutMs });
   const what = environment.variables['FUTURESTORE_WHAT'] ?? 'futurestore await';
   return { what, owes: owes ?? (await ownPendingKeys(client)) };
 };
 
 /** The default for --owes: the keys below the client's own node that it has declared and not settled. */
 const ownPendingKeys = async (client: FuturesClient): Promise<readonly string[]> => {
-  if (client.clock === undefined)
-    throw await failure(
-      'INVALID_ARGUMENT',
-      '--blocking needs a direct connection to the servers: specify a profile with --profile',
-    );
-  // Wait for a connection, from which the client learns its principal.
-  await client.clock({ timeoutMs });
   const principal = client.state.server?.principal ?? '';
   // A node's principal is `realm:nodeName`.
   const nodeName = principal.slice(principal.indexOf(':') + 1);

@@ -1,9 +1,8 @@
 /**
  * A fast path for `futurestore get KEY` and `await KEY` through a relay, which scripts call repeatedly. Anything
- * unusual is left to the full program: other options, a key without a value, or a relay that does not respond.
+ * unusual is left to the full program: other options, a key without a value, a cached value, or a relay that does not respond.
  */
 import { createConnection } from 'node:net';
-import { cacheNotice } from '../command/cache-notice.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 
 const socketTimeoutMs = 1_000;
@@ -56,15 +55,14 @@ const ask = async (path: string, request: string): Promise<RelayAnswer> => {
 export const quickRead = async (
   [verb = '', ...words]: readonly string[],
   socket: string,
-  environment: Pick<CommandEnvironment, 'stdout' | 'stderr'>,
+  environment: Pick<CommandEnvironment, 'stdout'>,
 ): Promise<boolean> => {
   const key = keyOf(words);
   if (key === undefined) return false;
   // Errors are left to the full program, which repeats the request.
   const answer = await ask(socket, requestOf(verb, key)).catch(() => undefined);
   const { state, value, valueBase64 = '', sealedProblem } = answer?.future ?? answer?.futures?.[0] ?? {};
-  if (state !== 'resolved' || sealedProblem !== undefined) return false;
-  if (answer?.from === 'cache') environment.stderr.write(`futurestore: ${cacheNotice([key])}\n`);
+  if (state !== 'resolved' || sealedProblem !== undefined || answer?.from === 'cache') return false;
   environment.stdout.write(value ?? Buffer.from(valueBase64, 'base64'));
   if (environment.stdout.isTTY === true) environment.stdout.write('\n');
   return true;

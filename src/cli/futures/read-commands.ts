@@ -145,6 +145,7 @@ const get = async (
 };
 
 interface AwaitOptions extends ClientOptions, BlockingOptions {
+  readonly stale?: true;
   readonly any?: true;
   readonly failFast?: true;
   readonly atLeast?: string;
@@ -264,7 +265,8 @@ const awaitKeys = async (
   const distinctKeys = [...new Set(keys)];
   const goal = { keys: distinctKeys, atLeast: atLeastOf(distinctKeys, options), timeout };
   const isSingleKey = keys.length === 1 && goal.atLeast === undefined;
-  await withFuturesClient(environment, options, async (client) => {
+  await withFuturesClient(environment, options, async (connected) => {
+    const client = (options.stale && connected.withStaleAwaits?.()) ?? connected;
     const futures = await awaitFutures(environment, client, goal, options).catch(async (error: unknown) => {
       if (options.json === true) await writeRejection(environment, error);
       throw await explainTimeout(client, error, distinctKeys, environment.now());
@@ -388,7 +390,10 @@ export const addReadCommands = (program: Command, environment: CommandEnvironmen
   clientCommand(program, 'get')
     .description('print the current value of one or more keys')
     .argument('<key...>')
-    .option('--stale', 'read from one server; works without a quorum, but the value may be outdated')
+    .option(
+      '--stale',
+      "read from one server, or in an outage from the relay's cache; the value may be outdated",
+    )
     .addHelpText(
       'after',
       '\nFor one key, prints only its value. For several, prints "KEY<tab>value" for each key that has a value, as await does.\nThe exit code is that of the first key without a value.',
@@ -401,6 +406,7 @@ export const addReadCommands = (program: Command, environment: CommandEnvironmen
     .option('--at-least <n>', "wait for only this many of the keys, or of the pattern's matches")
     .option('--any', 'wait for any one key; fail if all are rejected')
     .option('--fail-fast', 'with --any: fail as soon as one key is rejected')
+    .option('--stale', "in an outage, accept values from the relay's cache, which may be outdated")
     .option('--blocking', 'declare that you settle no keys while waiting, so that deadlocks can be detected')
     .option(
       '--owes <key>',

@@ -1,19 +1,10 @@
 /** The commands declare, resolve, reject, claim, delete and touch. */
 import type { Command } from 'commander';
-import type { Claim } from '../../client/index.ts';
 import type { PatternOptions } from '../bulk/delete-pattern.ts';
-import type { ClientOptions } from '../command/command-options.ts';
-import {
-  clientCommand,
-  collectRepeated,
-  optionalDuration,
-  timeoutOf,
-  withFuturesClient,
-  writeJson,
-} from '../command/command-options.ts';
+import { clientCommand, collectRepeated } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
-import { escapeForTerminal } from '../command/output.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { claim, type ClaimOptions } from './claim.ts';
 import {
   declareOperation,
   deleteOperation,
@@ -34,33 +25,6 @@ const resolve = async (
   // Even an empty --sealed-for goes to `resolveSealed`, which refuses it, so that the value is never written unencrypted.
   const sealedFor = options.sealedFor?.flatMap((names) => names.split(','));
   await write(environment, options, operation, sealedFor);
-};
-
-interface ClaimOptions extends ClientOptions {
-  readonly as?: string;
-  readonly ttl?: string;
-}
-
-const claimAsJson = (key: string, { validUntilMs, ...claimed }: Claim): Record<string, unknown> => ({
-  key,
-  ...claimed,
-  ...(validUntilMs !== undefined && { validUntil: new Date(validUntilMs).toISOString() }),
-});
-
-/** Prints who has the key. The exit code tells whether that is the caller. */
-const claim = async (environment: CommandEnvironment, key: string, options: ClaimOptions): Promise<void> => {
-  const { as } = options;
-  const timeoutMs = await timeoutOf(options);
-  const claimOptions = { timeoutMs, ...(await optionalDuration('ttlMs', '--ttl', options.ttl)) };
-  await withFuturesClient(environment, options, async (client) => {
-    const claimed = await client.claim(key, {
-      ...claimOptions,
-      ...(as === undefined ? { byName: true } : { as }),
-    });
-    if (options.json === true) await writeJson(environment, claimAsJson(key, claimed));
-    else environment.stdout.write(`${escapeForTerminal(claimed.winner)}\n`);
-    if (!claimed.won) throw new EndedWith(exitCodes.conflict);
-  });
 };
 
 interface DeleteOptions extends WriteOptions, PatternOptions {
@@ -132,12 +96,12 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     .argument('<key>')
     .option(
       '--as <name>',
-      'the name under which to claim it (default: the name of the identity in the profile)',
+      "claim under this name, which all calls with the name share (default: this call alone, under the identity's name)",
     )
     .option('--ttl <duration>', 'how long the claim lasts unless it is renewed (default: no limit)')
     .addHelpText(
       'after',
-      "\nPrints the winner's name. The exit code is 0 for the winner, even if it claims again, and 7 for the others.\nWith --json, the winner also gets a fencing number (generation), and until when the claim is valid.",
+      "\nPrints the winner's name. The exit code is 0 for the winner, and 7 for the others.\nTo renew a claim, make and repeat it with the same --as. To release it, delete the key.\nWith --json, the winner also gets a fencing number (generation), and until when the claim is valid.",
     )
     .action((key: string, options: ClaimOptions) => claim(environment, key, options));
   writeCommand(program, 'delete')
