@@ -41,8 +41,7 @@ const plugins = [plainExports];
 const workers = availableParallelism() + 1;
 
 const watchdog = 'test/support/watchdog.ts';
-const knownOptions = 'test/support/only-known-options.ts';
-const setupFiles = [watchdog, knownOptions, 'test/support/leave-nothing-behind.ts'];
+const setupFiles = [watchdog, 'test/support/leave-nothing-behind.ts'];
 
 const ofModules = {
   ...hung.modules,
@@ -50,7 +49,7 @@ const ofModules = {
   experimental,
   server,
   execArgv,
-  setupFiles: [watchdog, knownOptions, 'test/support/seeded-properties.ts', 'test/support/cpu-time.ts'],
+  setupFiles: [watchdog, 'test/support/seeded-properties.ts', 'test/support/cpu-time.ts'],
   // The files of a worker share its modules: loading these again for each file took as long as the tests.
   isolate: false,
   restoreMocks: true,

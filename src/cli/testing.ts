@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parse, stringify } from 'yaml';
 import { readTextFile } from '../lib/text/index.ts';
-import { connectWithProfile } from '../client/index.ts';
+import { checkArguments, connectWithProfile, is } from '../client/index.ts';
 import { isObject } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import { administratorName, roleRules, type PolicyDocument } from '../protocol/scopes/index.ts';
@@ -111,8 +111,17 @@ const startServers = async (directory: string, adminProfile: string, cleanups: C
   await whenReady(environment, machine, running, adminProfile, new AbortController().signal);
 };
 
+const signature = {
+  options: is.options<TestClusterOptions>({
+    servers: is.anything,
+    identities: is.optional(is.strings),
+    policy: is.anything,
+  }),
+};
+
 /** Resolves when the cluster has a leader. A start that fails leaves nothing behind. */
 export const startCluster = async (options: TestClusterOptions = {}): Promise<TestCluster> => {
+  checkArguments('startCluster', signature, [options]);
   const { servers = 1, identities = [], policy } = options;
   if (!Number.isInteger(servers) || servers < 1 || servers > serversMax)
     throw invalid(`servers is ${servers}: use a whole number from 1 to ${serversMax}`);

@@ -1,15 +1,14 @@
 /**
  * Checks the arguments of public functions against signatures, because plain JavaScript has no compiler to do so. A wrong type is refused,
- * and so is another spelling of a known option: a dropped `sealed_for` or `if_revision` would silently do harm. Any other unknown option is
- * ignored, with one warning. Ranges and formats are checked later, with the whole request.
+ * and so are an unknown option and a condition without a value: a dropped `sealed_for` or `ifRevision` would silently do harm. Ranges and
+ * formats are checked later, with the whole request.
  */
-import process from 'node:process';
 import { isObject } from '../lib/values/index.ts';
 import { FuturestoreError, quotedForError } from '../protocol/index.ts';
 
 /**
  * Returns the problem, worded to follow the value's name: ` is null: it must be a string`, or `.key is …`. It never shows a value, which
- * may be a secret. `owner` is the function's name, for warnings.
+ * may be a secret. `owner` is the function's name.
  */
 export type Check = (value: unknown, owner: string) => string | undefined;
 
@@ -85,61 +84,39 @@ function record(fields: Signature, expected = 'an object'): Check {
   };
 }
 
-/** A program that passes data as options must not fill the memory or the log. */
-const warningsMax = 100;
-const warned = new Set<string>();
-
-function warnOnce(name: string, message: string): void {
-  if (warned.has(name) || warned.size >= warningsMax) return;
-  warned.add(name);
-  process.emitWarning(message, { code: 'FUTURESTORE_UNKNOWN_OPTION' });
-}
-
 const conditions = ['ifRevision', 'ifGeneration', 'ifAbsent'];
-const warnedConditions = new Set<string>();
 
-/** For tests, which share a process. */
-export function forgetWarnings(): void {
-  warned.clear();
-  warnedConditions.clear();
-}
-
-/** Such as the `generation` of a lost claim. It is not refused, because programs also pass on optional conditions. */
-function warnOfUndefinedCondition(name: string, given: Record<string, unknown>, owner: string): void {
-  if (!conditions.includes(name) || warnedConditions.has(name)) return;
-  if (conditions.some((other) => given[other])) return;
-  warnedConditions.add(name);
-  process.emitWarning(
-    `futurestore got ${name}: undefined, so this ${owner} has no condition: check the value first, or omit the option`,
-    { code: 'FUTURESTORE_UNDEFINED_CONDITION' },
-  );
-}
+/** A condition without a value, such as the `generation` of a lost claim, would make the write unconditional. */
+const withoutEmptyConditions: Check = (value) => {
+  if (!isObject(value)) return undefined;
+  for (const name of conditions)
+    if (name in value && (value[name] === undefined || value[name] === null))
+      return `.${name} is ${describe(value[name])}: check the value first, or omit the option to write without this condition`;
+  return undefined;
+};
 
 /** `ttl_ms`, `ttl-ms` and `TTLMs` all become `ttlms`. */
 const plainSpelling = (name: string): string => name.toLowerCase().replaceAll(/[\s_-]/g, '');
 
-function options<Type>(fields: Fields<Type>): Check {
-  const checkFields = record(fields, 'an object with options');
+function adviceFor(name: string, known: readonly string[], owner: string): string {
+  const spelled = (spelling: string): string | undefined =>
+    known.find((one) => plainSpelling(one) === spelling);
+  const meant = spelled(plainSpelling(name));
+  if (meant !== undefined) return `write ${meant}`;
+  const withUnit = spelled(`${plainSpelling(name)}ms`);
+  if (withUnit !== undefined) return `use ${withUnit}, a number of milliseconds`;
+  return `${owner} accepts only ${known.join(', ')} here`;
+}
+
+function options<Type>(fields: Fields<Type>, expected = 'an object with options'): Check {
+  const checkFields = record(fields, expected);
   const known = new Set(Object.keys(fields));
-  const bySpelling = new Map([...known].map((name) => [plainSpelling(name), name]));
   return (value, owner) => {
     if (!isObject(value)) return checkFields(value, owner);
-    for (const name of Object.keys(value)) {
-      if (known.has(name) && value[name] === undefined) warnOfUndefinedCondition(name, value, owner);
-      if (known.has(name) || value[name] === undefined) continue;
-      const meant = bySpelling.get(plainSpelling(name));
-      const withUnit = bySpelling.get(`${plainSpelling(name)}ms`);
-      // Nothing is lost if the program has also set the real option.
-      if (value[meant ?? withUnit ?? ''] !== undefined) continue;
-      if (meant !== undefined) return ` has ${quotedForError(name)}, which would be ignored: write ${meant}`;
-      const shown = /^\w{1,64}$/.test(name) ? name : quotedForError(name);
-      const advice =
-        withUnit === undefined
-          ? `the options of ${owner} are ${[...known].join(', ')}`
-          : `use ${withUnit}, a number of milliseconds`;
-      warnOnce(name, `futurestore ignores the option ${shown}: ${advice}`);
-    }
-    return checkFields(value, owner);
+    for (const name of Object.keys(value))
+      if (!known.has(name))
+        return ` has the unknown option ${quotedForError(name)}: ${adviceFor(name, [...known], owner)}`;
+    return withoutEmptyConditions(value, owner) ?? checkFields(value, owner);
   };
 }
 
@@ -189,6 +166,7 @@ export const is = {
   },
   record,
   options,
+  withoutEmptyConditions,
   /** Options that may be omitted as a whole. */
   optionalOptions: <Type>(fields: Fields<Type>): Check => optional(options<Type>(fields)),
   /** Chooses the check by the value. */

@@ -34,7 +34,7 @@ export function writeSignatures(more: Signature, sealedFor: Check): Record<Opera
   const options = <Type>(fields: Fields<Type>): Check => is.optionalOptions({ ...fields, ...more });
   const rejecting = options<RejectOptions>({ ...settling, code: optionalString, message: is.anything });
   const reason = is.either((value) => {
-    if (typeof value === 'string' || isErrorLike(value)) return is.anything;
+    if (typeof value === 'string' || isErrorLike(value)) return is.withoutEmptyConditions;
     return value === undefined || isObject(value)
       ? rejecting
       : is.never('an Error, a string, or an object with options');

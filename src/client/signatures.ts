@@ -3,7 +3,7 @@ import { isObject } from '../lib/values/index.ts';
 import type { Position } from '../protocol/index.ts';
 import { is } from './argument-checks.ts';
 import type { Check, Fields, Signature } from './argument-checks.ts';
-import type { AwaitManyOptions, AwaitOptions } from './awaits.ts';
+import type { Alternatives, AwaitManyOptions, AwaitOptions } from './awaits.ts';
 import type { BlockingOptions } from './blocking.ts';
 import type { ClaimOptions } from './claims.ts';
 import type { LockOptions } from './locks.ts';
@@ -93,7 +93,7 @@ const awaiting: Fields<AwaitOptions> = {
 };
 const anyOf = is.arrayOf(is.stringOrStrings);
 const oneOrAlternatives = (expected: string): Check => {
-  const alternatives = record({ anyOf }, expected);
+  const alternatives = is.options<Alternatives>({ anyOf }, expected);
   return either((value) => (typeof value === 'string' ? anything : alternatives));
 };
 const keyOrAlternatives = oneOrAlternatives('a key, an array of keys, or { anyOf }');
@@ -119,6 +119,8 @@ const revocation = either((value) => (isObject(value) && revocations.get(value['
 
 const operations = listOf(preparedOperation, 'a function, or an array of operations');
 const closing = is.options<CloseOptions>({ graceMs: optionalNumber });
+const isCloseOptions = (value: unknown): boolean =>
+  isObject(value) && !(value instanceof Error) && !(value instanceof Event);
 
 const lockOptions = optionalOptions<LockOptions>({ ...request, ttlMs: optionalNumber, value: anything });
 /** Web Locks run a callback under the lock. Ignoring it would skip the work, and keep the lock. */
@@ -253,6 +255,6 @@ export const clientSignatures = {
   revoke: { revocation, options: optionalOptions<RevokeOptions>({ ...request, untilMs: optionalNumber }) },
   restore: { revocation, options },
   readSnapshot: { throws: { options } },
-  // As the listener of a signal or an event, it gets that name or code.
-  close: { options: either((value) => (isObject(value) ? closing : anything)) },
+  // As the listener of a signal or an event, it gets that name, code, error or event.
+  close: { options: either((value) => (isCloseOptions(value) ? closing : anything)) },
 };

@@ -2,8 +2,7 @@
 import process from 'node:process';
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
-import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
-import { forgetWarnings } from '../../src/client/argument-checks.ts';
+import { beforeAll, describe, expect, test, vi } from 'vitest';
 import * as library from '../../src/client/index.ts';
 import { BatchBuilder, Client, FuturestoreError, resolveOperation } from '../../src/client/index.ts';
 import { sealsWith } from '../../src/client/seal-files.ts';
@@ -19,10 +18,6 @@ beforeAll(async () => {
   const { cert, key } = await issue(ca, { cn: 'web1', client: true });
   credentials = { ca: ca.cert, cert, key };
 });
-
-// The client warns once of each name, and of 100 names at most. Random options would silence it for later tests, also of other files.
-beforeEach(forgetWarnings);
-afterAll(forgetWarnings);
 
 const nothing = (): void => undefined;
 const bytes = Buffer.from('{}');
@@ -282,8 +277,7 @@ const spyOnWarnings = (): (() => unknown[]) => {
   return () => spy.mock.calls.map(([message]) => message);
 };
 
-test('the calls above cover every method, and are accepted without a warning', async () => {
-  const warnings = spyOnWarnings();
+test('the calls above cover every method, and are accepted', async () => {
   const classes = { client: Client, batch: BatchBuilder, orchestration: Orchestration };
   for (const [target, { prototype }] of Object.entries(classes)) {
     const methods = Object.entries(Object.getOwnPropertyDescriptors(prototype))
@@ -292,8 +286,9 @@ test('the calls above cover every method, and are accepted without a warning', a
     expect(Object.keys(calls[target as Target]).toSorted()).toEqual(methods.toSorted());
   }
   for (const call of allCalls)
-    expect(String((await attempt(call)).error), call.method).not.toMatch(/TypeError|: it must be|ignored/);
-  expect(warnings()).toEqual([]);
+    expect(String((await attempt(call)).error), call.method).not.toMatch(
+      /TypeError|: it must be|unknown option/,
+    );
 });
 
 describe('a wrong argument', () => {
@@ -331,13 +326,11 @@ describe('a wrong argument', () => {
   test.each(odd.map((value) => [value]))(
     'such as %o causes no raw error, at any place of any method',
     async (value) => {
-      spyOnWarnings();
       for (const one of places) await expectNoRawError(one, value);
     },
   );
 
   test('of any shape causes no raw error', async () => {
-    spyOnWarnings();
     const anything = fc.anything({
       withBigInt: true,
       withBoxedValues: true,
@@ -379,7 +372,12 @@ test('collections, nulls and truthy flags that work without types are accepted',
   expect((await onClient('resolve', 'k', 'v', { sensitive: 1 })).operations).toMatchObject([
     { sensitive: true },
   ]);
-  expect((await onClient('close', 'SIGTERM')).outcome.state).toBe('fulfilled');
+  for (const cause of [
+    'SIGTERM',
+    Object.assign(new Error('no'), { code: 'EPIPE' }),
+    Object.assign(new Event('abort'), { mine: 1 }),
+  ])
+    expect((await onClient('close', cause)).outcome.state).toBe('fulfilled');
 });
 
 test('a null signal drops no option that is inherited or a getter, nor the message of an error', async () => {
@@ -503,9 +501,7 @@ describe('an option', () => {
     '%s is refused with the right spelling',
     async (name) => {
       const { error } = await onClient('resolve', 'k', 'secret', { [name]: ['web1'] });
-      expect(String(error)).toContain(
-        `resolve: options has "${name}", which would be ignored: write sealedFor`,
-      );
+      expect(String(error)).toContain(`resolve: options has the unknown option "${name}": write sealedFor`);
     },
   );
 
@@ -529,32 +525,67 @@ describe('an option', () => {
     expect(() => library.connect({ endpoints: [], readers_ca: '' } as never)).toThrow('write readersCa');
   });
 
-  test('that is unknown is ignored with one warning, as is a duration without its unit', async () => {
-    const warnings = spyOnWarnings();
-    for (const _ of [1, 2]) {
-      const { operations } = await onClient('declare', 'k', { deadline: 5, colour: 'red', unset: undefined });
-      expect(operations).toEqual([
-        { kind: 'declare', key: 'k', preconditions: {}, renew: false, tied: true },
-      ]);
-    }
-    expect((await onClient('get', 'k', { name: 'mine' })).requests).toHaveLength(1);
-    expect(warnings()).toEqual([
-      'futurestore ignores the option deadline: use deadlineMs, a number of milliseconds',
-      expect.stringContaining('option colour: the options of declare are ifRevision,'),
-      expect.stringContaining('option name'),
-    ]);
+  /** Data, of which programs may pass on more than the library needs, and objects with methods. */
+  const openEnded = new Set([
+    'acceptStreams 0',
+    'announceWait 1',
+    'batch 1.name',
+    'restore 0',
+    'revoke 0',
+    'rightsOf 1',
+    'subscribe 1.from',
+    'textOf 0',
+  ]);
+  const isClosed = ({ call, path }: (typeof places)[number]): boolean =>
+    !path.some((_, at) => openEnded.has(`${call.method} ${path.slice(0, at + 1).join('.')}`)) &&
+    !/^(logger|serverMemory|session|seen|parameters|fixed|begins|rejection)$/.test(path.at(-1) ?? '');
+
+  test.each([1, undefined])(
+    'that is unknown is refused by every method, and nothing is sent: %s',
+    async (colour) => {
+      let count = 0;
+      for (const { call, path } of places.filter(isClosed)) {
+        let isOptions = false;
+        const values = changed(call.values, path, ([name, value]) => {
+          isOptions = hasParts(value) && !Array.isArray(value) && value !== run && !('json' in value);
+          return [name, { ...(value as object), colour }];
+        });
+        if (!isOptions) continue;
+        count += 1;
+        const { error, requests } = await attempt({ ...call, values });
+        expect({ error, requests }, `${call.method} ${path.join('.')}`).toMatchObject({
+          error: { code: 'INVALID_ARGUMENT', message: expect.stringContaining('unknown option "colour"') },
+          requests: [],
+        });
+      }
+      expect(count).toBeGreaterThan(80);
+    },
+  );
+
+  test('that is unknown is refused with advice', async () => {
+    const errorOf = async (options: object): Promise<string> =>
+      String((await onClient('declare', 'k', options)).error);
+    expect(await errorOf({ deadline: 5, deadlineMs: 5 })).toContain(
+      'use deadlineMs, a number of milliseconds',
+    );
+    expect(await errorOf({ colour: 'red' })).toContain('declare accepts only ifRevision,');
   });
 
-  test('that is data causes 100 warnings at most', async () => {
-    const warnings = spyOnWarnings();
-    await onClient('get', 'k', Object.fromEntries(Array.from({ length: 150 }, (_, at) => [`web${at}`, 1])));
-    expect(warnings()).toHaveLength(100);
-  });
-
-  test('that is also set in the right spelling takes effect', async () => {
-    const { operations } = await onClient('resolve', 'k', 'v', { ttl_ms: 1, ttl: 2, ttlMs: 5 });
-    expect(operations).toMatchObject([{ ttlMs: 5 }]);
-  });
+  test.each([undefined, null])(
+    'that is a condition is refused by every method if it is %s',
+    async (missing) => {
+      const conditional = places.filter(({ path }) => Object.hasOwn(conditions, path.at(-1) ?? ''));
+      expect(conditional.length).toBeGreaterThan(50);
+      for (const { call, path } of conditional) {
+        const values = changed(call.values, path, ([name]) => [name, missing]);
+        const { error, requests } = await attempt({ ...call, values });
+        expect({ error, requests }, `${call.method} ${path.join('.')}`).toMatchObject({
+          error: { code: 'INVALID_ARGUMENT', message: expect.stringContaining('check the value first') },
+          requests: [],
+        });
+      }
+    },
+  );
 });
 
 describe('reject', () => {
@@ -598,6 +629,14 @@ describe('reject', () => {
     expect(operations).toMatchObject([
       { preconditions: { ifRevision: 1 }, ttlMs: 5, rejection: { message: 'no' } },
     ]);
+  });
+
+  test('refuses a condition without a value in options that look like an error', async () => {
+    const options = { name: 'Error', message: 'no', ifGeneration: undefined };
+    expect(await onClient('reject', 'k', options)).toMatchObject({
+      error: { code: 'INVALID_ARGUMENT' },
+      requests: [],
+    });
   });
 
   test('takes options after the reason', async () => {

@@ -121,37 +121,22 @@ describe('with the policy of npm start', () => {
     await expect.poll(file).toEqual({});
   });
 
-  test('an undefined condition causes one warning, unless the write has another condition', async () => {
+  test('plain JavaScript is refused an undefined condition and an unknown option', async () => {
     const program = `import { connectWithProfile } from 'futurestore';
-      process.on('warning', ({ message }) => console.log(message));
+      import { startCluster } from 'futurestore/testing';
+      const report = ({ code, message }) => console.log(code, message);
       const client = connectWithProfile(${JSON.stringify(path('admin.yaml'))});
-      await client.resolve('job', '1', { ifAbsent: true, ifRevision: undefined, ttlMs: undefined });
-      console.log('none yet');
-      await client.touch('job', 60000, { ifGeneration: undefined });
-      await client.touch('job', 60000, { ifGeneration: undefined });
-      await client.batch((batch) => batch.delete('job', { ifRevision: undefined }));
+      await client.resolve('job', '1', { ifAbsent: true, ttlMs: undefined });
+      await client.batch((batch) => batch.delete('job', { ifGeneration: undefined })).catch(report);
+      await client.resolve('job', '2', { supersede: true, ttl: 5 }).catch(report);
+      await startCluster({ identity: 'web1' }).then((cluster) => cluster.stop(), report);
+      console.log(String((await client.get('job')).generation));
       await client.close();`;
     expect((await execute(process.execPath, evaluating(program))).stdout.trim().split('\n')).toEqual([
-      'none yet',
-      expect.stringContaining('ifGeneration: undefined, so this touch has no condition'),
-      expect.stringContaining('ifRevision: undefined, so this delete has no condition'),
-    ]);
-  });
-
-  test('plain JavaScript gets one warning for each misnamed duration', async () => {
-    const program = `import { connectWithProfile } from 'futurestore';
-      process.on('warning', ({ message }) => console.log(message));
-      const client = connectWithProfile(${JSON.stringify(path('admin.yaml'))});
-      await client.resolve('a', '1', { ttlMs: 60000, timeoutMs: 60000 });
-      console.log('none yet');
-      await client.batch((batch) => batch.resolve('b', '1', { ttl: 5 }));
-      await client.await('b', { timeout: 5 });
-      await client.resolve('c', '1', { ttl: 5, timeout: 5 });
-      await client.close();`;
-    expect((await execute(process.execPath, evaluating(program))).stdout.trim().split('\n')).toEqual([
-      'none yet',
-      expect.stringContaining('ttl: use ttlMs'),
-      expect.stringContaining('timeout: use timeoutMs'),
+      expect.stringMatching(/^INVALID_ARGUMENT .*ifGeneration is undefined/),
+      expect.stringMatching(/^INVALID_ARGUMENT .*"ttl": use ttlMs/),
+      expect.stringMatching(/^INVALID_ARGUMENT .*unknown option "identity"/),
+      '1',
     ]);
   });
 });
