@@ -67,7 +67,7 @@ describe('server.yaml', () => {
       },
       dataDirectory: '/etc/futurestore/server-1/data',
       join: false,
-      foundWith: 'majority',
+      foundWith: 'all',
       agents: {
         listen: { host: '127.0.0.1', port: 7421 },
         cert: '/etc/futurestore/server-1/server.pem',
@@ -117,6 +117,18 @@ describe('server.yaml', () => {
       bytesPerPrincipalMax: gatewayLimits.bytesPerPrincipalMax,
       agents: { advertise: [], proxies: [], connectionMaxAgeMs: 0 },
     });
+  });
+
+  // Promise: one-cluster
+  test.each([
+    [undefined, 'all'],
+    ['auto', 'all'],
+    ['majority', 'majority'],
+  ])('found_with: %s founds a cluster with %s, whoever wrote the file', (given, foundWith) => {
+    for (const header of ['', '# Puppet writes this file.\n']) {
+      const text = header + stringify({ ...validSettings(), found_with: given });
+      expect(parseServerConfiguration(text, file)).toMatchObject({ foundWith });
+    }
   });
 
   test('lists the origins of web pages that may connect', () => {

@@ -18,10 +18,10 @@ let members: readonly object[];
 
 const settingsOf = (id: number): Settings =>
   parse(readFileSync(cluster.configuration(id), 'utf8')) as Settings;
-const list = (id: number, count: number, header = '# Puppet writes this file.\n'): void => {
+const list = (id: number, count: number): void => {
   const settings = settingsOf(id);
   const listed = { ...settings, cluster: { ...settings.cluster, members: members.slice(0, count) } };
-  writeFileSync(cluster.configuration(id), header + stringify(listed));
+  writeFileSync(cluster.configuration(id), stringify(listed));
 };
 const logs = (id: number, text: RegExp): Promise<void> =>
   eventually(`server ${id} logs ${text}`, async () => text.test(cluster.log(id)));
@@ -89,7 +89,7 @@ test.each(orders)('one server grows to three in the order %s, and loses no write
 });
 
 // Promise: one-cluster
-test('a second cluster that hand-written settings found is noticed by a client, status and doctor', async () => {
+test('a second cluster that servers with found_with: majority found is noticed by a client, status and doctor', async () => {
   await (await cluster.connect({ server: 1 })).resolve('owner', 'first');
   await eventually('the cluster has its founding id', async () => {
     const probe = await cluster.connect({ server: 1 });
@@ -99,7 +99,10 @@ test('a second cluster that hand-written settings found is noticed by a client, 
   const client = await cluster.connect();
   await client.get('owner');
   await cluster.signal(1, 'SIGTERM');
-  for (const id of [2, 3]) cluster.startServer(id);
+  for (const id of [2, 3]) {
+    writeFileSync(cluster.configuration(id), stringify({ ...settingsOf(id), found_with: 'majority' }));
+    cluster.startServer(id);
+  }
   await cluster.ready([2, 3]);
   await (await cluster.connect({ server: 2 })).resolve('owner', 'second');
   await eventually('the client reports it', async () => {

@@ -54,7 +54,7 @@ const restore = (id: number, sha256 = checksum()) =>
   ]);
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.create({ settings: { gateway: { workers: 0 } } });
+  cluster = await ProcessCluster.create({ settings: { found_with: 'majority', gateway: { workers: 0 } } });
   writeFileSync(cluster.path('key'), key.text);
   await start(1, 2);
   client = await cluster.connect({ server: 2 });

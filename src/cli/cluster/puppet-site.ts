@@ -5,7 +5,6 @@ import { readTextFile } from '../../lib/text/index.ts';
 import type { Member } from '../../protocol/index.ts';
 import type { CommandClient } from '../command/environment.ts';
 import { relayProfilePath } from '../command/profile-places.ts';
-import { isWrittenByPuppet } from '../configuration/server-configuration.ts';
 
 type Addresses = Pick<Member, 'peersAddress' | 'agentsUrl'>;
 
@@ -26,7 +25,7 @@ const defaultClusterId = createHash('sha256').update('futurestore futurestore').
 /** How the servers were set up, judging by a profile. Only a profile that Puppet has written shows this. */
 const readServerSetup = (profile: string): 'with_puppet' | 'without_puppet' | 'unknown' => {
   const text = readTextFile(profile);
-  if (!isWrittenByPuppet(text)) return 'unknown';
+  if (!text.startsWith('# Puppet writes this file.')) return 'unknown';
   // The module writes this line if `futurestore::ca` is set in Hiera, which means that Puppet manages only the relays.
   return /^ca: servers\.pem$/m.test(text) ? 'without_puppet' : 'with_puppet';
 };

@@ -107,20 +107,7 @@ const missingBackupKey = (data: unknown, { backup }: ServerSettings): SettingPro
   return [{ place: 'backup', problem }];
 };
 
-/** The module is recognised by its first line, because a new setting would stop an older server after a rollback. */
-const foundWithOf = ({ found_with: given }: ServerSettings, text: string): MemberSettings['foundWith'] => {
-  if (given !== 'auto') return given;
-  return isWrittenByPuppet(text) ? 'all' : 'majority';
-};
-
-export const isWrittenByPuppet = (text: string): boolean => text.startsWith('# Puppet writes this file.');
-
-const toConfiguration = (
-  text: string,
-  settings: ServerSettings,
-  file: string,
-  dataRoot: string,
-): ServerConfiguration => {
+const toConfiguration = (settings: ServerSettings, file: string, dataRoot: string): ServerConfiguration => {
   const relativeToFile = (path: string): string => resolve(dirname(file), path);
   const members = settings.cluster.members.toSorted((a, b) => a.id - b.id);
   const self = members.find(({ id }) => id === settings.member);
@@ -132,7 +119,7 @@ const toConfiguration = (
     self,
     dataDirectory: resolve(dataRoot, settings.data),
     join: settings.join,
-    foundWith: foundWithOf(settings, text),
+    foundWith: settings.found_with,
     agents: {
       listen: settings.agents.listen,
       cert: relativeToFile(settings.agents.cert),
@@ -177,7 +164,7 @@ export const parseServerConfiguration = (
   file: string,
   dataRoot?: string,
 ): ServerConfiguration =>
-  toConfiguration(text, checkedSettings(text, file), resolve(file), dataRoot ?? dirname(resolve(file)));
+  toConfiguration(checkedSettings(text, file), resolve(file), dataRoot ?? dirname(resolve(file)));
 
 /** The settings as written in the file, with defaults. Throws CONFIGURATION_INVALID with all problems. */
 const checkedSettings = (text: string, file: string): ServerSettings =>

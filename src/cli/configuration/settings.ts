@@ -80,9 +80,17 @@ export const serverSettings = v.object(
       perServer(),
     ),
     found_with: v.pipe(
-      v.optional(choice(['auto', 'all', 'majority']), 'auto'),
+      v.optional(
+        v.pipe(
+          v.unknown(),
+          // A file of 0.5 can have `auto`, and its server must still start.
+          v.transform((given) => (given === 'auto' ? 'all' : given)),
+          choice(['all', 'majority']),
+        ),
+        'all',
+      ),
       v.description(
-        'How many of cluster.members must be running to found a cluster: all, or a majority if the others do not answer within 5s. auto: all if the Puppet module wrote the file, else majority.',
+        'How many of cluster.members must be running to found a cluster: all, or majority. With majority, servers found one if the others do not answer within 5s, so set it only for a new cluster.',
       ),
     ),
     agents: v.object(

@@ -298,7 +298,7 @@ export class Components {
   }
 
   #createFounding(): Founding {
-    const { self, join = false, foundWith = 'majority', environment, logger } = this.#options;
+    const { self, join = false, foundWith = 'all', environment, logger } = this.#options;
     return new Founding({
       self,
       listed: () => this.membership.directory.listed,

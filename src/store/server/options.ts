@@ -21,7 +21,7 @@ export interface ServerOptions {
   readonly join?: boolean;
   /** Even after a short outage of all servers, cluster time that was behind starts at the time of day. That shortens TTLs. */
   readonly catchUpTime?: boolean | undefined;
-  /** Default: 'majority'. */
+  /** Default: 'all'. */
   readonly foundWith?: FoundWith;
   /** Whether a client's certificate passes the TLS handshake between servers, so that only a known name identifies a server. Default: no. */
   readonly sharesCaWithClients?: () => boolean;

@@ -76,6 +76,15 @@ describe('an empty server', () => {
     await expectVoters(cluster, three);
   });
 
+  test('names every peer that it waits for', async () => {
+    const cluster = new ServerCluster({ servers: 3 });
+    await cluster.start(2, untold);
+    await expectNoElection(cluster, [2]);
+    expect(warningsOf(cluster, 2)).toMatch(
+      /waiting for server-1, server-3 before founding.*s1:7422, s3:7422.*Start every/,
+    );
+  });
+
   test('founds without a peer that cannot be asked if it is told to, and that peer can vote later', async () => {
     const cluster = new ServerCluster({ servers: 3 });
     for (const id of [2, 3]) await cluster.start(id, told);

@@ -213,22 +213,20 @@ export class Founding {
         `${this.#peerWithHistory} already belongs to a cluster, so this server waits to be added to it: list all servers in its ` +
         `cluster.members too (with the module, run Puppet on every server), or run futurestore member add ${self.name}`
       );
-    for (const peer of listed()) {
-      const problem = peer.id === self.id ? undefined : this.#problemWith(peer);
+    const peers = listed().filter(({ id }) => id !== self.id);
+    // A peer that has answered comes first, because found_with does not help against its problem.
+    for (const peer of peers) {
+      const answer = this.#answers.get(peer.id);
+      const problem = answer && this.#problemWith(answer);
       if (problem !== undefined) return `waiting for ${peer.name} before founding a cluster: ${problem}`;
     }
-    return undefined;
+    if (this.#options.foundWith === 'majority' && this.#askedForMs >= askMs) return undefined;
+    const silent = peers.filter(({ id }) => !this.#answers.has(id));
+    return silent.length === 0 ? undefined : silenceAdvice(silent);
   }
 
-  #problemWith({ id, peersAddress }: MemberDescription): string | undefined {
-    const answer = this.#answers.get(id);
-    switch (answer?.kind) {
-      case undefined:
-        if (this.#options.foundWith === 'majority' && this.#askedForMs >= askMs) return undefined;
-        return (
-          `it does not answer at ${peersAddress}, and may have the data. Start it, or open that port. If this is a new cluster, set found_with: majority ` +
-          'on the other servers to found it without that one (in Hiera, under futurestore::server::settings)'
-        );
+  #problemWith(answer: Answer): string | undefined {
+    switch (answer.kind) {
       case 'linked':
         return `it is running, but has not connected to this server: check that it can reach ${this.#options.self.peersAddress}`;
       case 'refused':
@@ -342,6 +340,12 @@ export class Founding {
     ];
   }
 }
+
+const silenceAdvice = (peers: readonly MemberDescription[]): string =>
+  `waiting for ${peers.map(({ name }) => name).join(', ')} before founding a cluster: ` +
+  `there is no answer at ${peers.map(({ peersAddress }) => peersAddress).join(', ')}, and a listed server may have the data. ` +
+  'Start every listed server, and open the peer ports. To found a new cluster without them, restart the running servers with ' +
+  'found_with: majority (in server.yaml, or in Hiera under futurestore::server::settings)';
 
 const unreachedWarning = ({ name, peersAddress }: MemberDescription): string =>
   `${name} has never been reached at ${peersAddress}, so this cluster was founded without it: start it, or open that port. ` +

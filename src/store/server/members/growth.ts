@@ -106,14 +106,14 @@ export class Growth {
     ];
   }
 
-  /** New servers that cannot reach this cluster may found their own, and this side would see no other sign of it. */
+  /** New servers that cannot reach this cluster wait for it, and this side would see no other sign of them. */
   #unansweredWarnings(): readonly string[] {
     const { membership, statuses } = this.#options;
     const silent = membership.directory.listedNewcomers.filter(({ id }) => statuses.listOf(id) === undefined);
     if (silent.length === 0) return [];
     return [
-      `no answer from ${silent.map(({ name }) => name).join(', ')} in cluster.members: open the peer ports in both directions, ` +
-        'and start new servers with found_with: all, or they may found a second cluster',
+      `no answer from ${silent.map(({ name }) => name).join(', ')} in cluster.members: ` +
+        'start every listed server, and open the peer ports in both directions',
     ];
   }
 }
