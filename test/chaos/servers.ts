@@ -121,7 +121,7 @@ export class ChaosServers {
     const admin = ['--profile', this.processes.path('admin.yaml'), '--timeout', '5s', '--json'];
     const place = ['--dir', this.processes.path(), '--host', this.processes.host(id)];
     const port = ['--port', `${this.processes.port + id - 1}`];
-    const command = ['member', 'replace', `${lost}`, ...place, ...port, '--no-wait', ...admin];
+    const command = ['member', 'replace', `id:${lost}`, ...place, ...port, '--no-wait', ...admin];
     const endMs = performance.now() + replaceTimeoutMs;
     let made = await run(command);
     while (made.code !== 0 && performance.now() < endMs) {

@@ -432,7 +432,7 @@ describe('member remove', () => {
 
   test.each([
     ['9', /no server is named 9: the members are 1 \(server-1\), 2 \(server-2\), 3 \(server-3\)/],
-    ['twin', /2 servers are named twin: specify one by its id, 4 or 5/],
+    ['twin', /2 servers are named twin: specify one by its id, id:4 or id:5/],
   ])('%s is refused if it matches no server or several', async (who, message) => {
     const twins = [member(4, { name: 'twin' }), member(5, { name: 'twin' })];
     const client = clientWith([who === 'twin' ? listOf(twins) : three]);
@@ -441,11 +441,13 @@ describe('member remove', () => {
     expect(outcome.stderr).toMatch(message);
   });
 
-  test('an id takes precedence over a name with the same digits', async () => {
+  test("an id that is also another server's name needs id:", async () => {
     const client = clientWith([listOf([member(1), member(2, { name: '1' })]), listOf([])], {
       removeMember: done,
     });
-    const outcome = await runCommand(['member', 'remove', '1'], { client });
+    const twice = clientWith([listOf([member(1), member(2, { name: '1' })])]);
+    expect((await runCommand(['member', 'remove', '1'], { client: twice })).code).toBe(2);
+    const outcome = await runCommand(['member', 'remove', 'id:1'], { client });
     expect(outcome.calls[1]?.[1]).toBe(1);
   });
 });
@@ -456,32 +458,32 @@ describe("a number that is one server's id and part of another's name", () => {
     member(4, { name: 'server-3' }),
     member(5, { name: 'fs04.dc1.example.com' }),
   ]);
-  const warning =
-    '4 is the id of server-3, so this command acts on server-3. For fs04.dc1.example.com, use its name.\n';
-  const remove = (who: string, typed?: string) =>
+  const remove = (who: string) =>
     runCommand(['member', 'remove', who, '--no-wait'], {
       client: clientWith([replaced], { removeMember: done }),
-      ...(typed !== undefined && { typed }),
     });
 
   test.each(['member remove', 'member replace', 'member promote', 'transfer-leader', 'drain'])(
-    '%s changes nothing on a terminal without a yes',
+    'is refused by %s, in a script and on a terminal',
     async (command) => {
-      const client = clientWith([replaced]);
-      const outcome = await runCommand([...command.split(' '), '4'], { ...here, client, typed: '\n' });
-      expect(outcome).toMatchObject({ code: 1, stderr: `${warning}Continue? [y/N] Nothing was changed.\n` });
-      expect(outcome.calls.map(([name]) => name).filter((name) => name !== 'close')).toEqual(['members']);
+      for (const terminal of [{}, { typed: 'y\n' }]) {
+        const client = clientWith([replaced]);
+        const outcome = await runCommand([...command.split(' '), '4'], { ...here, client, ...terminal });
+        const stderr = expect.stringMatching(/4 is the id of server-3, .* fs04.* id:4 for server-3/);
+        expect(outcome).toMatchObject({ code: 2, stderr });
+        expect(outcome.calls.map(([name]) => name).filter((name) => name !== 'close')).toEqual(['members']);
+      }
     },
   );
 
-  test('is the id after a yes, and in a script', async () => {
-    const stdout = 'server 4 (server-3) will be removed\n';
-    expect(await remove('4', 'y\n')).toMatchObject({ code: 0, stdout });
-    expect(await remove('4')).toMatchObject({ code: 0, stdout, stderr: warning });
-  });
-
-  test.each(['1', '5', 'server-3'])('%s needs no question', async (who) => {
-    expect(await remove(who, '\n')).toMatchObject({ code: 0, stderr: '' });
+  test.each([
+    ['1', 1],
+    ['5', 5],
+    ['server-3', 4],
+    ['id:4', 4],
+  ])('is not in %s, which is server %i', async (who, id) => {
+    const stdout = expect.stringMatching(`^server ${id} `);
+    expect(await remove(who)).toMatchObject({ code: 0, stdout, stderr: '' });
   });
 });
 
@@ -536,10 +538,10 @@ describe('member replace', () => {
     });
     expect(twice).toMatchObject({ code: 7, stdout: '' });
     expect(twice.stderr).toMatch(
-      /server 6 \(server-3\) was added, perhaps by an earlier replace, and has not started yet: .* member replace 6\n$/,
+      /server 6 \(server-3\) was added, perhaps by an earlier replace, and has not started yet: .* member replace id:6\n$/,
     );
     const client = clientWith([list], adding(8), clusterId);
-    const meant = await runCommand(['member', 'replace', '6', '--no-wait'], { ...here, client });
+    const meant = await runCommand(['member', 'replace', 'id:6', '--no-wait'], { ...here, client });
     expect(meant.code).toBe(0);
     expect(meant.calls).toContainEqual([
       'addMember',

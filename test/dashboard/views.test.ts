@@ -371,8 +371,8 @@ test('what the viewer may not do is not offered', () => {
     );
   expect(offered(noRights)).toEqual([]);
   expect(offered({ ...noRights, may: (verb) => verb === 'cluster.drain' })).toEqual([
-    'futurestore drain 1',
-    'futurestore drain 2 --end',
+    'futurestore drain server-1',
+    'futurestore drain server-2 --end',
   ]);
 });
 

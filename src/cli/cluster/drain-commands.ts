@@ -104,7 +104,7 @@ const drain = async (
     throw new UsageError('--end takes effect immediately: omit --grace and --wait');
   await withClient(environment, options, async (client) => {
     const list = await client.members(deadline.remainingTimeout);
-    const target = await chooseMember(environment, list, idOrName, deadline);
+    const target = chooseMember(list, idOrName);
     const drainStatus = await client.drainServer(target.id, { ...grace, end, ...deadline.remainingTimeout });
     if (wait) {
       const waitMs = drainStatus.graceMs + deadline.timeoutMs;
@@ -161,7 +161,7 @@ const graceHelp =
 export const addDrainCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'drain')
     .description('move all agents and the leadership off a server, until it restarts or you use --end')
-    .argument('<who>', 'the server: its id or its name')
+    .argument('<who>', 'the server: its name, or its id, as 4 or id:4')
     .option('--grace <duration>', graceHelp)
     .option('--wait', 'wait until all agents have left')
     .option('--end', 'end the drain, so that the server accepts agents again')

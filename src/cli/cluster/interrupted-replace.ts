@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import type { Member, MemberList } from '../../protocol/index.ts';
 import { serverDirectoryOf, serverIdsIn } from './cluster-files.ts';
 import { findSettings } from './copied-settings.ts';
+import { idIn } from './member-changes.ts';
 
 /** Reconstructs a removed member from its server.yaml. Undefined if that is missing or does not list it. */
 const memberFromSettings = async (directory: string, id: number): Promise<Member | undefined> => {
@@ -43,7 +44,7 @@ export const findReplacedMember = async (
     if (isStillMember) continue;
     const formerMember = await memberFromSettings(directory, id);
     if (formerMember === undefined) continue;
-    const isNamedServer = idOrName === String(id) || idOrName === formerMember.name;
+    const isNamedServer = idIn(idOrName) === id || idOrName === formerMember.name;
     const successorName = newName ?? formerMember.name;
     if (isNamedServer && addedWithoutFiles.some(({ name }) => name === successorName)) return formerMember;
   }

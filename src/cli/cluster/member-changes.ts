@@ -7,16 +7,21 @@ import { UsageError } from '../command/exit-codes.ts';
 import { escapeForTerminal } from '../command/output.ts';
 import { withProgress } from '../command/progress.ts';
 import type { Progress } from '../command/progress.ts';
-import { confirm } from '../runs/confirm.ts';
 
 const pollIntervalMs = 200;
 
 export const serverLabel = ({ id, name }: Pick<Member, 'id' | 'name'>): string =>
   name === '' ? `server ${id}` : `server ${id} (${escapeForTerminal(name)})`;
 
+/** The id that `who` is, as `4` or `id:4`. Only the second cannot be mistaken for a part of a name. */
+export const idIn = (who: string): number | undefined => {
+  const digits = /^(?:id:)?([0-9]{1,10})$/.exec(who)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+};
+
 /** `who` is an id or a name. Throws UsageError if no member has it, or several do. */
 const memberByIdOrName = ({ members }: MemberList, who: string): Member => {
-  const byId = /^[0-9]{1,10}$/.test(who) ? members.find(({ id }) => id === Number(who)) : undefined;
+  const byId = members.find(({ id }) => id === idIn(who));
   if (byId !== undefined) return byId;
   const matches = members.filter(({ name }) => name === who);
   const [match] = matches;
@@ -25,7 +30,7 @@ const memberByIdOrName = ({ members }: MemberList, who: string): Member => {
     throw new UsageError(`no server is named ${escapeForTerminal(who)}: the members are ${allMembers}`);
   }
   if (matches.length > 1) {
-    const ids = matches.map(({ id }) => id).join(' or ');
+    const ids = matches.map(({ id }) => `id:${id}`).join(' or ');
     throw new UsageError(
       `${matches.length} servers are named ${escapeForTerminal(who)}: specify one by its id, ${ids}`,
     );
@@ -36,23 +41,18 @@ const memberByIdOrName = ({ members }: MemberList, who: string): Member => {
 /** 3 for `server-3` and for `fs03.dc1.example.com`. */
 const numberInName = (name: string): number => Number(/^[^.]*?(\d+)[^\d.]*(?:\.|$)/.exec(name)?.[1]);
 
-/**
- * The member that a command acts on. After a replacement, one server's id can be the number in another's name. Such a
- * number gets a warning, and on a terminal a question.
- */
-export const chooseMember = async (
-  environment: CommandEnvironment,
-  list: MemberList,
-  who: string,
-  deadline: Deadline,
-): Promise<Member> => {
+/** The member that a command acts on. After a replacement, one server's id can be the number in another's name. Such a number is refused. */
+export const chooseMember = (list: MemberList, who: string): Member => {
   const member = memberByIdOrName(list, who);
-  const namesake = list.members.find(({ name }) => numberInName(name) === member.id);
-  if (who === member.name || namesake === undefined || numberInName(member.name) === member.id) return member;
-  const warning = `${who} is the id of ${member.name}, so this command acts on ${member.name}. For ${namesake.name}, use its name.`;
-  await confirm(environment, [warning], false, 'Nothing was changed.');
-  deadline.restart();
-  return member;
+  const fits = (name: string): boolean => numberInName(name) === Number(who);
+  const namesake = list.members.find(
+    ({ id, name }) => id !== member.id && (name === who || (fits(name) && !fits(member.name))),
+  );
+  if (namesake === undefined) return member;
+  const [name, other] = [escapeForTerminal(member.name), escapeForTerminal(namesake.name)];
+  throw new UsageError(
+    `${who} is the id of ${name}, and the number in the name of ${other}, so nothing was changed: specify a name, or id:${member.id} for ${name}`,
+  );
 };
 
 /** The time limit of one command, over all its requests. */

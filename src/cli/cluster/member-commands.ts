@@ -11,7 +11,7 @@ import type { Member, MemberList } from '../../protocol/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import { clientCommand, failure, timeoutOf, withClient, writeJson } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
-import { chooseMember, Deadline, serverLabel, waitForMembers } from './member-changes.ts';
+import { chooseMember, Deadline, idIn, serverLabel, waitForMembers } from './member-changes.ts';
 import type { AddedServer, JoinRequest, Provisioning } from './member-join.ts';
 import { writeMembers } from '../command/output.ts';
 import type { Progress } from '../command/progress.ts';
@@ -168,12 +168,7 @@ const promote = async (
 ): Promise<void> => {
   const deadline = new Deadline(environment, await timeoutOf(options));
   await withClient(environment, options, async (client) => {
-    const target = await chooseMember(
-      environment,
-      await client.members(deadline.remainingTimeout),
-      idOrName,
-      deadline,
-    );
+    const target = chooseMember(await client.members(deadline.remainingTimeout), idOrName);
     await withProgress(environment, (progress) =>
       promoteWhenReady(client, target.id, deadline, options, progress),
     );
@@ -209,7 +204,7 @@ const remove = async (
   const deadline = new Deadline(environment, await timeoutOf(options));
   await withClient(environment, options, async (client) => {
     const membersBefore = await client.members(deadline.remainingTimeout);
-    const target = await chooseMember(environment, membersBefore, idOrName, deadline);
+    const target = chooseMember(membersBefore, idOrName);
     const profile = locateProfile(options.profile, environment);
     const isManagedByPuppet = await isPuppetSite(client, {
       members: membersBefore.members,
@@ -279,7 +274,7 @@ const writeReplaced = (
 
 const notStartedMessage = (target: Member): string =>
   `${serverLabel(target)} was added, perhaps by an earlier replace, and has not started yet: start it; ` +
-  `if it is lost too, replace it by its id with futurestore member replace ${target.id}`;
+  `if it is lost too, replace it by its id with futurestore member replace id:${target.id}`;
 
 const replace = async (
   environment: CommandEnvironment,
@@ -296,10 +291,10 @@ const replace = async (
       requestedProvisioning.kind === 'directory'
         ? await findReplacedMember(requestedProvisioning.directory, membersBefore, idOrName, newName)
         : undefined;
-    const target = alreadyReplaced ?? (await chooseMember(environment, membersBefore, idOrName, deadline));
+    const target = alreadyReplaced ?? chooseMember(membersBefore, idOrName);
     // After a successful `member replace NAME`, the name belongs to the new server. Repeating the command must not replace that one too.
     const hasNeverStarted = !target.joined;
-    const isChosenByName = idOrName !== String(target.id);
+    const isChosenByName = idIn(idOrName) !== target.id;
     if (hasNeverStarted && isChosenByName)
       throw await failure('MEMBERSHIP_REFUSED', notStartedMessage(target));
     if (isChosenByName && target.reachable && alreadyReplaced === undefined && canAsk(environment)) {
@@ -348,8 +343,7 @@ const transferLeader = async (
   const deadline = new Deadline(environment, await timeoutOf(options));
   await withClient(environment, options, async (client) => {
     const membersBefore = await client.members(deadline.remainingTimeout);
-    const target =
-      idOrName === undefined ? undefined : await chooseMember(environment, membersBefore, idOrName, deadline);
+    const target = idOrName === undefined ? undefined : chooseMember(membersBefore, idOrName);
     const isAlreadyLeader = target !== undefined && membersBefore.leader === target.id;
     const leader = isAlreadyLeader
       ? target.id
@@ -366,7 +360,7 @@ const transferLeader = async (
   });
 };
 
-const whoHelp = 'the server: its name or its id';
+const whoHelp = 'the server: its name, or its id, as 4 or id:4';
 
 const withWait = (command: Command): Command =>
   command.option('--no-wait', 'do not wait for the change to complete');
@@ -390,7 +384,7 @@ export const addMemberCommands = (program: Command, environment: CommandEnvironm
     .action((idOrName: string, options: ChangeOptions) => remove(environment, idOrName, options));
   withWait(withProvisioningOptions(clientCommand(member, 'replace')))
     .description('replace a lost server with a new, empty one')
-    .argument('<who>', 'the lost server: its name or its id')
+    .argument('<who>', 'the lost server: its name, or its id, as 4 or id:4')
     .argument('[name]', 'the name of the new server (default: the same)')
     .action((idOrName: string, name: string | undefined, options: ProvisioningOptions & ChangeOptions) =>
       replace(environment, idOrName, name, options),

@@ -206,7 +206,9 @@ const joinAndCreateFiles = async (
   } catch (error) {
     const why = errorMessage(error);
     const retryAdvice =
-      replaced === undefined ? 'run the command again' : `replace it: futurestore member replace ${memberId}`;
+      replaced === undefined
+        ? 'run the command again'
+        : `replace it: futurestore member replace id:${memberId}`;
     throw new Error(
       `${serverLabel(server)} was added, but its directory could not be created (${why}): fix the problem, then ${retryAdvice}`,
       { cause: error },

@@ -101,7 +101,7 @@ const drainOffers = (
         request: { name: 'end-drain', server: id },
         label: 'Stop draining',
         question: `${name} will accept agents again. Agents that have moved stay on their current servers until you rebalance.`,
-        command: command('drain', String(id), '--end'),
+        command: command('drain', name, '--end'),
         isFinal: false,
       },
     ];
@@ -111,7 +111,7 @@ const drainOffers = (
       request: { name: 'drain', server: id },
       label: 'Drain',
       question: `${name} will stop accepting agents, move its ${connections} agents to other servers, and transfer leadership if it is the leader. This lasts until you stop draining or restart the server.`,
-      command: command('drain', String(id)),
+      command: command('drain', name),
       isFinal: false,
     },
   ];
