@@ -165,7 +165,7 @@ describe('export', () => {
     const kept = ['bytes', 'empty', 'large', 'secret', 'text', 'failed'].map((name) => `trip/${name}`);
     const before = await Promise.all(kept.map((key) => admin.get(key)));
 
-    const withoutSecrets = await call('export trip/**');
+    const withoutSecrets = await call('export trip/** --skip-sensitive');
     expect(withoutSecrets.stdout).toContain('{"key":"trip/secret","omitted":"sensitive"}');
     expect(withoutSecrets.calls.map(([method]) => method)).not.toContain('get');
     expect(withoutSecrets.stdout).not.toMatch(/(?!\n)[\p{Cc}\p{Cf}]/u);
@@ -174,9 +174,10 @@ describe('export', () => {
     expect(
       (await call('export trip/** --snapshot trip.snapshot --include-sensitive')).stdout === stdout,
     ).toBe(true);
-    expect((await call('export trip/** --snapshot trip.snapshot')).stdout === withoutSecrets.stdout).toBe(
-      true,
-    );
+    expect(
+      (await call('export trip/** --snapshot trip.snapshot --skip-sensitive')).stdout ===
+        withoutSecrets.stdout,
+    ).toBe(true);
 
     expect(summaryOf(await call('delete --pattern trip/** --yes --json'))).toEqual({ code: 0, delete: 9 });
     const startMs = await admin.clock();
@@ -204,6 +205,27 @@ describe('export', () => {
     expect(summaryOf(await importing(stdout))).toMatchObject({ code: 0, unchanged: 6 });
     await call('delete --pattern trip/** --yes');
   });
+
+  test.each(['', ' --snapshot trip.snapshot'])(
+    'fails unless it is told what to do with sensitive values:%s',
+    async (source) => {
+      await admin.resolve('trip/secret', 'hunter2', { sensitive: true });
+      const { code, stdout, stderr } = await call(`export trip/secret${source}`);
+      expect([code, stderr]).toEqual([
+        2,
+        expect.stringMatching(/trip\/secret.*--include-sensitive.*--skip-sensitive/),
+      ]);
+      expect(await importing(stdout)).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining('incomplete'),
+      });
+      writeFileSync(at('kept.json'), 'earlier');
+      expect((await call(`export trip/secret${source} --output kept.json`)).code).toBe(2);
+      expect(readFileSync(at('kept.json'), 'utf8')).toBe('earlier');
+      expect((await call(`export trip/secret${source} --include-sensitive --skip-sensitive`)).code).toBe(2);
+      await admin.delete('trip/secret');
+    },
+  );
 
   test('overlapping patterns give each key once, in order, over several pages', async () => {
     await importing([...numbered('pages/a', 1100), ...numbered('pages/b', 1100)]);

@@ -1,6 +1,6 @@
 /** The command export. It writes a JSON array, whose closing bracket follows only when everything was read. */
 import { resolve } from 'node:path';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { setV8Flags } from '../../lib/garbage/index.ts';
 import { printableJson } from '../../lib/text/index.ts';
 import { FuturestoreError, type Future } from '../../protocol/index.ts';
@@ -20,32 +20,47 @@ interface ExportOptions extends ClientOptions {
   readonly snapshot?: string;
   readonly key?: string;
   readonly includeSensitive?: true;
+  readonly skipSensitive?: true;
 }
 
 type Pages = AsyncIterable<{ readonly futures: readonly Future[]; readonly shareRead?: number }>;
 
-const isIncomplete = (tally: Tally): boolean => tally.count((outcome) => outcome === 'denied') > 0;
-
 class IncompleteExportError extends FuturestoreError {
   readonly hasAdvice = true;
 
-  constructor(tally: Tally, output: string) {
-    const result = output === '-' ? 'the export is incomplete' : `${output} was not written`;
+  constructor(code: 'PERMISSION_DENIED' | 'INVALID_ARGUMENT', output: string, reason: string) {
     super(
-      'PERMISSION_DENIED',
-      `${result}, because this profile may not get ${tally.examplesOf('denied')}: allow that, or narrow the patterns`,
+      code,
+      `${output === '-' ? 'the export is incomplete' : `${output} was not written`}, because ${reason}`,
     );
   }
 }
 
+/** The error if the export lacks values that an import could bring back, unless the user has asked for that. */
+const incompleteness = (
+  tally: Tally,
+  { skipSensitive, output = '-' }: ExportOptions,
+): IncompleteExportError | undefined => {
+  if (tally.count((outcome) => outcome === 'denied') > 0) {
+    const reason = `this profile may not get ${tally.examplesOf('denied')}: allow that, or narrow the patterns`;
+    return new IncompleteExportError('PERMISSION_DENIED', output, reason);
+  }
+  if (skipSensitive === true || tally.count((outcome) => outcome === 'sensitive') === 0) return undefined;
+  const reason =
+    `the patterns match sensitive values (${tally.examplesOf('sensitive')}): ` +
+    'add --include-sensitive to export them unencrypted, or --skip-sensitive to omit them';
+  return new IncompleteExportError('INVALID_ARGUMENT', output, reason);
+};
+
 const writeEntries = (
   environment: CommandEnvironment,
   pages: Pages,
-  { includeSensitive, output = '-' }: ExportOptions,
+  options: ExportOptions,
   tally: Tally,
   write: Write,
 ): Promise<void> =>
   withProgress(environment, async (progress) => {
+    const { includeSensitive, output = '-' } = options;
     const showsEntries = output === '-' && environment.stdout.isTTY === true;
     let separator = '[\n';
     for await (const { futures, shareRead } of pages) {
@@ -60,9 +75,10 @@ const writeEntries = (
       const ofSnapshot = shareRead === undefined ? '' : `, ${percent(shareRead)} of the snapshot`;
       if (!showsEntries) progress.show(() => `${keysText(tally.count())} read${ofSnapshot}`);
     }
-    if (isIncomplete(tally)) {
+    const incomplete = incompleteness(tally, options);
+    if (incomplete !== undefined) {
       await write('\n');
-      throw new IncompleteExportError(tally, output);
+      throw incomplete;
     }
     await write(tally.count() === 0 ? '[]\n' : '\n]\n');
   });
@@ -139,6 +155,9 @@ export const addExportCommand = (program: Command, environment: CommandEnvironme
       'write a file that only you can read; it is replaced only if the export succeeds',
     )
     .option('--include-sensitive', 'include sensitive values, unencrypted')
+    .addOption(
+      new Option('--skip-sensitive', 'export only the names of sensitive keys').conflicts('includeSensitive'),
+    )
     .option('--snapshot <file>', 'read this snapshot instead of the cluster')
     .option('--key <file>', 'the secret key of an encrypted snapshot')
     .action((patterns: string[], options: ExportOptions) => exportKeys(environment, patterns, options));
