@@ -27,6 +27,8 @@ const commonPrefix = (patterns: readonly string[]): string => {
 export const nameOfKey = (patterns: readonly string[], key: string): string =>
   key.slice(commonPrefix(patterns).length);
 
+export const keyOfName = (patterns: readonly string[], name: string): string => commonPrefix(patterns) + name;
+
 const readableBytes = ({ key, value, sealed }: Future): Uint8Array => {
   if (sealed?.problem !== undefined) throw new UnreadableValueError('SEALED', key, sealed.problem);
   if (value !== undefined) return value;

@@ -8,9 +8,10 @@ import type { HeldKey, Mirror, MirrorState, Ttls } from '../../client/index.ts';
 import { pause } from '../../lib/waiting/index.ts';
 import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import type { FuturesClient } from '../command/environment.ts';
-import { EndedWith, UsageError } from '../command/exit-codes.ts';
+import { EndedWith } from '../command/exit-codes.ts';
 import { outageCheckMs, outageReporter } from '../command/outage-notice.ts';
 import type { CommandOutcome } from './change-command.ts';
+import { isExactKey, missingKeyText, refuseMistypedPatterns } from './mistyped-patterns.ts';
 import { namedValues, nameOfKey, UnreadableValueError } from './named-values.ts';
 import { Retry, RunLimit } from './pacing.ts';
 import { CheckFailedError, type Target } from './target.ts';
@@ -49,21 +50,6 @@ const throwIfEnded = (change: AbortSignal): void => {
   if (change.reason instanceof Error) throw change.reason;
 };
 
-const isExactKey = (pattern: string): boolean => !pattern.includes('*');
-
-const missingKeyText = (key: string): string =>
-  `${key} names a single key, which has no value: for the keys below it, use '${key}/**'`;
-
-/** A prefix without its wildcard matches nothing, and would remove the files that the right pattern has written. */
-const refuseForgottenWildcard = async ({ patterns, target }: SyncJob): Promise<void> => {
-  if (!patterns.every(isExactKey)) return;
-  const possibleNames = new Set(patterns.map((key) => nameOfKey(patterns, key)));
-  if ((await target.names()).every((name) => possibleNames.has(name))) return;
-  throw new UsageError(
-    `${target.path} has other keys, and was not emptied. ${missingKeyText(patterns[0] ?? '')}, or else delete ${target.path} first`,
-  );
-};
-
 const ttlsOf = (values: MirrorState['values'], held: readonly HeldKey[]): Ttls => {
   const ttls = new Map(held.map(({ key, ttlMs }) => [key, ttlMs]));
   for (const [key, { expiresAtMs, changedAtMs }] of values)
@@ -79,11 +65,13 @@ const update = async (
   held: readonly HeldKey[] = [],
 ): Promise<boolean> => {
   const { target, patterns, runCommand, report } = job;
-  if (isFirst && values.size === 0) await refuseForgottenWildcard(job);
+  if (isFirst)
+    await refuseMistypedPatterns(target, patterns, [...values.keys(), ...held.map(({ key }) => key)]);
   const inherited = held.filter(({ key }) => !values.has(key));
   const kept = await target.read(new Set(inherited.map(({ key }) => nameOfKey(patterns, key))));
   const named = namedValues(patterns, values, kept);
   const hasChanged = await target.write(named, runCommand !== undefined);
+  if (isFirst) await target.savePatterns(patterns);
   await target.saveTtls(ttlsOf(values, held));
   if (!hasChanged) return false;
   const keys = named.size === 1 ? '1 key' : `${named.size} keys`;

@@ -5,6 +5,7 @@
  * - `lock`, which the running sync has locked.
  * - `command-due`, from before a rename until the command has succeeded. After a crash the command may run twice, but is never skipped.
  * - `ttls`, the TTLs of the keys in the files, for a sync that starts during an outage.
+ * - `patterns`, for which the files were written. Releases before 0.6 neither write nor read it.
  * - `next`, which is about to be renamed, and the format's own files.
  */
 import { spawnSync } from 'node:child_process';
@@ -13,6 +14,7 @@ import { lstat, mkdir, open, rename, rm } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { basename, dirname, extname, join } from 'node:path';
 import process from 'node:process';
+import { isDeepStrictEqual } from 'node:util';
 import type { Ttls } from '../../client/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -110,6 +112,7 @@ export class Target {
   readonly #lock: FileHandle;
   readonly #check: Check | undefined;
   readonly #ttlsFile: string;
+  readonly #patternsFile: string;
   readonly #dueFile: string;
   readonly #next: string;
   #isCommandDue = false;
@@ -124,6 +127,7 @@ export class Target {
     this.#lock = lock;
     this.#check = check;
     this.#ttlsFile = join(place.stateDirectory, 'ttls');
+    this.#patternsFile = join(place.stateDirectory, 'patterns');
     this.#dueFile = join(place.stateDirectory, 'command-due');
     // Some checks tell a file's format by its extension.
     this.#next = join(place.stateDirectory, check === undefined ? 'next' : `next${extname(place.path)}`);
@@ -228,13 +232,29 @@ export class Target {
   async saveTtls(ttls: Ttls): Promise<void> {
     const text = JSON.stringify(Object.fromEntries(ttls));
     if (text === this.#savedTtls) return;
+    await this.#replaceState(this.#ttlsFile, ttls.size > 0 ? text : undefined);
+    this.#savedTtls = text;
+  }
+
+  /** Undefined if they are not recorded. */
+  async readPatterns(): Promise<readonly string[] | undefined> {
+    const patterns = (await readMembers(this.#patternsFile)).map(([, pattern]) => String(pattern));
+    return patterns.length === 0 ? undefined : patterns;
+  }
+
+  async savePatterns(patterns: readonly string[]): Promise<void> {
+    if (isDeepStrictEqual(await this.readPatterns(), patterns)) return;
+    await this.#replaceState(this.#patternsFile, JSON.stringify(patterns));
+  }
+
+  /** Without a text, it only removes the file. */
+  async #replaceState(file: string, text: string | undefined): Promise<void> {
     try {
-      await rm(this.#ttlsFile, { force: true });
-      if (ttls.size > 0) await writeNewFile(this.#ttlsFile, text);
+      await rm(file, { force: true });
+      if (text !== undefined) await writeNewFile(file, text);
     } catch (error) {
       throw explained(this.path, error);
     }
-    this.#savedTtls = text;
   }
 
   async markCommandDone(): Promise<void> {

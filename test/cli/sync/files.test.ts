@@ -88,7 +88,7 @@ test('a reader that has opened the directory keeps its version, which is removed
   expect(filesIn(opened)).toEqual({ cert: '1', 'private/key': '1', same: 's' });
   age(rig);
   expect(await rig.once(...toDirectory)).toEqual({ code: 0, stderr: '' });
-  expect(fs.readdirSync(rig.path(state))).toHaveLength(['lock', 'version', 'manifest'].length);
+  expect(fs.readdirSync(rig.path(state))).toHaveLength(['lock', 'patterns', 'version', 'manifest'].length);
   expect(rig.files()).toEqual({ cert: '2', 'private/key': '2', same: 's' });
 });
 

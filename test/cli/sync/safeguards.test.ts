@@ -1,5 +1,5 @@
 /** `futurestore sync` takes no healthy service down. The tests are concurrent, because they mostly wait for real timers. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { describe, test } from 'vitest';
 import { recording, Rig, toDirectory, toFile } from './rig.ts';
 
@@ -55,6 +55,41 @@ describe.concurrent('sync', () => {
       expect(await rig.once('shared/app/*', ...to)).toEqual({ code: 0, stderr: '' });
       await rig.writer.delete('shared/app/a');
       expect((await rig.once('shared/app/a', ...to)).stderr).toContain('wrote 0 keys');
+    },
+  );
+
+  // Promise: synced-files
+  test.for(
+    [toDirectory, toFile].flatMap(([, ...to]) => [true, false].map((isRecorded) => ({ to, isRecorded }))),
+  )(
+    'removes nothing because of a mistyped pattern: %o',
+    async ({ to, isRecorded }, { expect, onTestFinished }) => {
+      const rig = await Rig.start({ onTestFinished });
+      const sync = (...patterns: string[]) => rig.once(...patterns, ...to, '--', 'sh', '-c', 'echo >>runs');
+      const names = (): string[] =>
+        Object.keys(
+          to[0] === '--file' ? JSON.parse(readFileSync(rig.path('live.json'), 'utf8')) : (rig.files() ?? {}),
+        ).sort();
+      const both = ['shared/tls/*', 'shared/app/*'];
+      await rig.set({ 'tls/key': '1', 'app/url': '2' });
+      await sync(...both);
+      // As an earlier release has left it.
+      if (!isRecorded) rmSync(rig.path(`.${to[1]}.futurestore-sync/patterns`));
+      for (const patterns of [['shared/tsl/*'], ['shared/tsl/*', 'shared/app/*'], ['shared/tsl/key']])
+        expect(await sync(...patterns)).toEqual({
+          code: 2,
+          stderr: expect.stringContaining(`no value matches ${patterns[0]}`),
+        });
+      expect(await rig.sync('shared/tsl/*', ...to).exited).toBe(2);
+      expect([names(), rig.runs().length]).toEqual([['app/url', 'tls/key'], 1]);
+
+      // A further pattern without values removes nothing, and one that is dropped takes its files along.
+      expect(await sync(...both, 'shared/later/*')).toEqual({ code: 0, stderr: '' });
+      await sync('shared/tls/*', 'shared/later/*');
+      expect(names()).toEqual(['tls/key']);
+      await rig.writer.delete('shared/tls/key');
+      expect(await sync('shared/tls/*', 'shared/later/*')).toMatchObject({ code: 0 });
+      expect(names()).toEqual([]);
     },
   );
 
