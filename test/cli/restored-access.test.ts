@@ -1,10 +1,11 @@
 /** Which certificates a restored cluster accepts, and with which rights. */
 import { X509Certificate } from 'node:crypto';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { parse } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { readServersAuthority } from '../../src/cli/cluster/server-directory.ts';
+import { makeKey } from '../../src/cli/cluster/snapshot-keys.ts';
 import { readServerConfiguration } from '../../src/cli/daemons/server-files.ts';
 import { Realms } from '../../src/store/gateway/identity/identity.ts';
 import { asLogIndex, asTerm, initialConfiguration } from '../../src/store/raft/index.ts';
@@ -249,14 +250,66 @@ describe('a restore that keeps the authorities', () => {
     await expect(readServersAuthority(at('old'), clusterId)).rejects.toThrow(/belongs to cluster/);
   });
 
-  test("keeps the names in the servers' certificates, and says that their settings are not kept", async () => {
+  test("keeps the names in the servers' certificates", async () => {
     await save({});
     await run('cert', 'renew', 'server-1', '--san', 'agents.example.com', '--dir', 'old');
-    const { stdout } = await restoredWith();
+    await restoredWith();
     expect(
       new X509Certificate(file('new', 'server-1', 'server.pem')).checkHost('agents.example.com'),
     ).toBeDefined();
-    expect(stdout).toContain('each server.yaml has the default settings');
+  });
+
+  const configure = (id: number, change: (settings: Record<string, object>) => object): void => {
+    const settings = parse(file('old', `server-${id}`, 'server.yaml')) as Record<string, object>;
+    writeFileSync(at('old', `server-${id}`, 'server.yaml'), stringify({ ...settings, ...change(settings) }));
+  };
+  const settingsOf = (id: number) => readServerConfiguration(at('new', `server-${id}`, 'server.yaml'));
+
+  // Promise: safe-restores
+  test('keeps the settings, but starts from the restored data', async () => {
+    await save({});
+    const { publicKey } = await makeKey(0);
+    writeFileSync(at('old', 'ours.yaml'), `# ours\n${file('old', 'policy.yaml')}`);
+    configure(1, ({ agents }) => ({
+      backup: { to_keys: [publicKey], keep: 3 },
+      agents: { ...agents, advertise: ['wss://lb.example.com:443'] },
+      admin: { listen: '0.0.0.0:9100' },
+      policy: '../ours.yaml',
+      data: '/srv/data',
+      join: true,
+    }));
+    const { stdout } = await restoredWith();
+    expect(settingsOf(1)).toMatchObject({
+      backup: { publicKeys: [publicKey], keep: 3 },
+      agents: { advertise: ['wss://lb.example.com:443'] },
+      adminListen: { host: '0.0.0.0', port: 9100 },
+      policyFile: at('new', 'ours.yaml'),
+      dataDirectory: at('new', 'server-1', 'data'),
+      join: false,
+    });
+    expect(file('new', 'ours.yaml')).toMatch(/^# ours/);
+    expect(
+      new X509Certificate(file('new', 'server-1', 'server.pem')).checkHost('lb.example.com'),
+    ).toBeDefined();
+    expect(stdout).toContain('the restored data is in the default directory, not in /srv/data');
+  });
+
+  test('gives a server the settings of the one at its addresses, and keeps a local cluster local', async () => {
+    await save({});
+    configure(1, () => ({ stop_grace: '1s', admin: { listen: '0.0.0.0:9100' } }));
+    // A later member, whose id and name differ from those of the second restored server.
+    cpSync(at('old', 'server-1'), at('old', 'server-4'), { recursive: true });
+    const members = [{ id: 4, name: 'fs4', peers: '127.0.0.1:7432', agents: 'wss://127.0.0.1:7422' }];
+    configure(4, ({ cluster }) => ({ cluster: { ...cluster, members }, member: 4, stop_grace: '4s' }));
+    await restoredWith('--servers', '3');
+    expect([1, 2, 3].map((id) => settingsOf(id).stopGraceMs)).toEqual([1000, 4000, 1000]);
+    expect(settingsOf(3).adminListen).toEqual({ host: '127.0.0.1', port: 7443 });
+  });
+
+  test('says so if there are no settings to keep', async () => {
+    await save({});
+    rmSync(at('old', 'server-1', 'server.yaml'));
+    expect((await restoredWith()).stdout).toContain('have the default settings, and save no backups');
   });
 
   test('keeps the policy file, too, where no policies had been applied', async () => {

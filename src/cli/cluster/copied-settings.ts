@@ -72,19 +72,30 @@ const listenAddressFor = (source: string, target: string): string => {
   return wildcardHost + colonAndPort;
 };
 
+/** The setting `data`, if it names a place outside the server's own directory. */
+export const outsideDataDirectory = ({ document }: SettingsSource): string | undefined => {
+  const data: unknown = document.get('data');
+  return typeof data === 'string' && (isAbsolute(data) || data.startsWith('..')) ? data : undefined;
+};
+
 /**
  * The new server's data directory, or undefined for the default. If the source uses `/srv/data-2`, member 5 gets `/srv/data-5`. A
  * server that replaces another in place gets `data-5`, because the default directory still holds the old data.
  */
-const dataDirectoryFor = (source: unknown, { memberId, inPlaceOf }: CopyOptions): string | undefined => {
-  const isOutsideServerDirectory =
-    typeof source === 'string' && (isAbsolute(source) || source.startsWith('..'));
-  if (isOutsideServerDirectory) return `${source.replace(/-\d+$/, '')}-${memberId}`;
+const dataDirectoryFor = (
+  source: SettingsSource,
+  { memberId, inPlaceOf }: CopyOptions,
+): string | undefined => {
+  const outside = outsideDataDirectory(source);
+  if (outside !== undefined) return `${outside.replace(/-\d+$/, '')}-${memberId}`;
   return inPlaceOf === undefined ? undefined : `data-${memberId}`;
 };
 
+/** How much of the source's listen addresses applies to the new server. */
+export type ListenCopy = 'whole' | 'wildcard_host' | 'none';
+
 /** Copies the settings of `source` into `target`, except those that the schema `table` marks as per-server. */
-const copySettings = (table: GenericSchema, target: YAMLMap, source: YAMLMap, samePlace: boolean): void => {
+const copySettings = (table: GenericSchema, target: YAMLMap, source: YAMLMap, listen: ListenCopy): void => {
   for (const { key, value } of source.items) {
     const name = isScalar(key) ? String(key.value) : '';
     const schema = settingsOf(table)?.[name];
@@ -93,26 +104,31 @@ const copySettings = (table: GenericSchema, target: YAMLMap, source: YAMLMap, sa
       // A setting that the schema does not list is copied as it is.
       target.set(name, value);
     } else if (isMap(value) && isMap(targetValue)) {
-      copySettings(schema, targetValue, value, samePlace);
+      copySettings(schema, targetValue, value, listen);
     } else if (!isPerServerSetting(schema)) {
       target.set(name, value);
-    } else if (name === 'listen') {
+    } else if (name === 'listen' && listen !== 'none') {
       // Although `listen` is per-server, all or part of the source's address can apply to the new server.
-      target.set(name, samePlace ? value : listenAddressFor(String(value), String(targetValue)));
+      target.set(name, listen === 'whole' ? value : listenAddressFor(String(value), String(targetValue)));
     }
   }
 };
 
-/** Merges the source's settings into `text`, the new server's server.yaml. */
-export const withSettingsOf = (
-  text: string,
-  { document: source, memberId: sourceId }: SettingsSource,
-  options: CopyOptions,
-): string => {
+/** `text`, a new server.yaml, with the source's settings except `data`. */
+export const mergedSettings = (text: string, source: SettingsSource, listen: ListenCopy): Document => {
   const document = parseDocument(text);
-  const samePlace = options.inPlaceOf === sourceId;
-  copySettings(serverSettings, document.contents as YAMLMap, source.contents as YAMLMap, samePlace);
-  const data = dataDirectoryFor(source.get('data'), options);
+  copySettings(serverSettings, document.contents as YAMLMap, source.document.contents as YAMLMap, listen);
+  return document;
+};
+
+/** Merges the source's settings into `text`, the server.yaml of a server that joins the source's cluster. */
+export const withSettingsOf = (text: string, source: SettingsSource, options: CopyOptions): string => {
+  const document = mergedSettings(
+    text,
+    source,
+    options.inPlaceOf === source.memberId ? 'whole' : 'wildcard_host',
+  );
+  const data = dataDirectoryFor(source, options);
   if (data !== undefined) document.set('data', data);
   return document.toString({ lineWidth: 0 });
 };

@@ -10,8 +10,9 @@ import type { Restored, RestoredFutures, RestoreOptions } from '../../store/inde
 import { canonicalJson } from '../../protocol/scopes/index.ts';
 import type { InitializedCluster, InitOptions } from './cluster-directory.ts';
 import { initCluster, readEndpoints } from './cluster-directory.ts';
-import { adminProfileOf, serverDirectoryOf, serverIdsIn } from './cluster-files.ts';
-import { findSettings } from './copied-settings.ts';
+import { adminProfileOf, serverDirectoryOf } from './cluster-files.ts';
+import { advertisedHosts } from './copied-settings.ts';
+import { keepSettings, oldServersIn, type KeptSettings } from './restored-settings.ts';
 import { writeHasDataMarker } from '../daemons/data-marks.ts';
 import { admitAdministrator } from '../../store/gateway/index.ts';
 import type { AdmittedAdministrator, NewCluster } from '../../store/gateway/index.ts';
@@ -24,7 +25,7 @@ import {
   type HaltedWork,
 } from '../../orchestration/orchestrator/index.ts';
 
-export interface RestoredCluster extends InitializedCluster, Restored, HaltedWork {
+export interface RestoredCluster extends InitializedCluster, Restored, HaltedWork, KeptSettings {
   /** How the new administrator was given access. Undefined if the snapshot's policies and revocations are dropped. */
   readonly adminAccess: AdmittedAdministrator | undefined;
   /** Whether agents keep working unchanged: their certificates are accepted at the addresses that they know. */
@@ -67,13 +68,6 @@ const copyAccessFiles = async (oldDirectory: string, newDirectory: string): Prom
   for (const name of ['ca', 'agents', 'policy.yaml'])
     if (existsSync(join(oldDirectory, name)))
       await cp(join(oldDirectory, name), join(newDirectory, name), { recursive: true });
-};
-
-/** Agents may know the servers by any name in their certificates, such as a load balancer's. */
-const namesOfServers = async (oldDirectory: string): Promise<string[]> => {
-  const ids = await serverIdsIn(oldDirectory).catch(() => []);
-  const servers = await Promise.all(ids.map((id) => findSettings(oldDirectory, [id])));
-  return servers.flatMap((server) => server?.names ?? []);
 };
 
 const hasSameEndpoints = async (oldDirectory: string, newDirectory: string): Promise<boolean> => {
@@ -142,13 +136,16 @@ export const restoreCluster = async (
   const temporary = `${directory}.${process.pid}.partial`;
   try {
     // Create the certificates and settings of an empty cluster.
-    const oldNames = oldDirectory === undefined ? [] : await namesOfServers(oldDirectory);
+    const oldServers = oldDirectory === undefined ? [] : await oldServersIn(oldDirectory);
+    // Agents may know the servers by any name in their certificates, such as a load balancer's.
+    const oldNames = oldServers.flatMap((server) => [...server.names, ...advertisedHosts(server)]);
     const furtherNames = [...(layout.furtherNames ?? []), ...oldNames];
     const { clusterId } = await initCluster({ ...layout, furtherNames, directory: temporary });
     if (oldDirectory !== undefined) await copyAccessFiles(oldDirectory, temporary);
+    const ids = Array.from({ length: servers }, (_, index) => index + 1);
+    const kept = await keepSettings(oldServers, temporary, ids, /* isLocal */ layout.hosts.length === 0);
 
     // Give each server the snapshot's data. The result is the same for all of them.
-    const ids = Array.from({ length: servers }, (_, index) => index + 1);
     const credentials = {
       authority: readText(join(temporary, 'ca', 'agents.pem'), 'the CA'),
       administrator: readText(join(temporary, 'admin.pem'), 'the certificate'),
@@ -179,6 +176,7 @@ export const restoreCluster = async (
     return {
       ...restored,
       ...changes.halted,
+      ...kept,
       agentsNeedNoChanges: agentsStay,
       adminAccess: changes.admitted,
       clusterId,

@@ -75,9 +75,16 @@ const reusedCaLines = ({
     "the cluster uses the old cluster's CAs, so agents keep their certificates and their ca\n" +
     (hasSameAddresses
       ? 'the addresses are unchanged, so agents also keep their profiles\n'
-      : 'the addresses have changed: update the endpoints in agent profiles\n') +
-    'each server.yaml has the default settings: add your own again, such as those for a load balancer\n'
+      : 'the addresses have changed: update the endpoints in agent profiles, and any agents.advertise in server.yaml\n')
   );
+};
+
+const settingsLines = ({ settingsFrom, unusedDataDirectories }: RestoredCluster): string => {
+  if (settingsFrom.length === 0)
+    return 'no old server.yaml was found, so the servers have the default settings, and save no backups: add your own settings to each server.yaml\n';
+  const copied = `the settings are copied from ${settingsFrom.join(', ')}\n`;
+  if (unusedDataDirectories.length === 0) return copied;
+  return `${copied}the restored data is in the default directory, not in ${unusedDataDirectories.join(' or ')}: to use that place, move the data there while the server is stopped, and set data in server.yaml\n`;
 };
 
 const haltedLines = ({ cancelledRuns, pausedSchedules, pausedReruns }: HaltedWork): string => {
@@ -172,6 +179,7 @@ const restoreToDirectory = async (
   environment.stdout.write(
     summaryLine(clusterId, restored) +
       (hasNewCas ? newCaLines(restored, layout.directory) : reusedCaLines(restored)) +
+      settingsLines(restored) +
       haltedLines(restored) +
       `start its servers:\n${servers}` +
       `then, with the administrator's profile:\n  futurestore status --profile ${shellWord(adminProfile)}\n`,
@@ -246,7 +254,7 @@ export const addRestoreCommand = (snapshot: Command, environment: CommandEnviron
     .option('--key <file>', 'the secret key of an encrypted snapshot')
     .option(
       '--authorities <dir>',
-      "reuse the CAs in the old cluster's directory, so that agent certificates stay valid",
+      "keep the CAs and settings in the old cluster's directory, so that agent certificates stay valid",
     )
     .option(
       '--file-policies',
