@@ -86,7 +86,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The data directory of {{ $labels.instance }} is damaged
-          description: Its memory is intact. Run futurestore snapshot save before it stops, and then replace the server.
+          description: Its memory is intact. Run futurestore snapshot save --stale before it stops, and then replace the server.
       - alert: FuturestoreDiskFillsUp
         expr: futurestore_disk_available_bytes < 2 * futurestore_data_bytes or futurestore_disk_available_bytes < 1e9
         for: 5m

@@ -25,11 +25,12 @@ import type {
   NewMember,
   RebalanceOptions,
   RevokeOptions,
+  SnapshotOptions,
   TransferOptions,
 } from './options.ts';
 import type { RequestSender } from './request-sender.ts';
 import type { RequestContent, RequestOptions } from './requests.ts';
-import { readSnapshotParts, toSnapshotPart } from './snapshot.ts';
+import { readSnapshotParts } from './snapshot.ts';
 
 /** The part of `Client` that operates the cluster. */
 export abstract class AdminClient {
@@ -156,11 +157,11 @@ export abstract class AdminClient {
   // ---- snapshots ----
 
   /**
-   * Reads the whole state of the cluster as of one revision. Each part is requested when the caller has taken the one
-   * before; `timeoutMs` is for one part. Only the connected server has this snapshot. If the connection is lost in between,
+   * Reads the whole state of the cluster as of one revision, which has every write that was acknowledged before, unless `stale` is set.
+   * Each part is requested when the caller has taken the one before; `timeoutMs` is for one part. Only the connected server has this snapshot. If the connection is lost in between,
    * the read fails with UNAVAILABLE, and must be started again.
    */
-  readSnapshot(options: RequestOptions = {}): AsyncGenerator<SnapshotReadPart, void, undefined> {
-    return readSnapshotParts((content) => this.#sender().request(content, toSnapshotPart, options));
+  readSnapshot(options: SnapshotOptions = {}): AsyncGenerator<SnapshotReadPart, void, undefined> {
+    return readSnapshotParts(this.#sender(), options);
   }
 }

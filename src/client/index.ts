@@ -48,6 +48,7 @@ export type {
   NewMember,
   RebalanceOptions,
   RevokeOptions,
+  SnapshotOptions,
   SubscribeOptions,
   TransferOptions,
   WaitsOptions,

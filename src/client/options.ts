@@ -73,6 +73,11 @@ export interface GetOptions extends RequestOptions {
   readonly asStored?: boolean;
 }
 
+export interface SnapshotOptions extends RequestOptions {
+  /** A server without a leader sends its own state, which may lack acknowledged writes. Default false: it refuses. */
+  readonly stale?: boolean;
+}
+
 export interface ListOptions extends GetOptions {
   /** Continue after this key: pass the last page's `next`. */
   readonly after?: string;

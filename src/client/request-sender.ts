@@ -47,6 +47,12 @@ export class RequestSender {
     this.#defaultTimeoutMs = defaultTimeoutMs;
   }
 
+  /** Identifies the present connection. While an answer is converted, that is the one on which it came. */
+  get link(): number | undefined {
+    const { state } = this.#engine;
+    return state.kind === 'connected' || state.kind === 'moving' ? state.link : undefined;
+  }
+
   /** Sends any request. `convert` turns the server's answer into the result. */
   request<R>(
     content: RequestContent,

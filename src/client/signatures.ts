@@ -20,6 +20,7 @@ import type {
   NewMember,
   RebalanceOptions,
   RevokeOptions,
+  SnapshotOptions,
   SubscribeOptions,
   TransferOptions,
   WaitsOptions,
@@ -254,7 +255,7 @@ export const clientSignatures = {
   },
   revoke: { revocation, options: optionalOptions<RevokeOptions>({ ...request, untilMs: optionalNumber }) },
   restore: { revocation, options },
-  readSnapshot: { throws: { options } },
+  readSnapshot: { throws: { options: optionalOptions<SnapshotOptions>({ ...request, stale: flag }) } },
   // As the listener of a signal or an event, it gets that name, code, error or event.
   close: { options: either((value) => (isCloseOptions(value) ? closing : anything)) },
 };

@@ -1,13 +1,12 @@
 /** Reads a snapshot with one request for each part, and checks that the parts belong together. */
 import { crc32 } from 'node:zlib';
-import { FuturestoreError } from '../protocol/index.ts';
+import { FuturestoreError, hasErrorCode, staleSnapshotAdvice } from '../protocol/index.ts';
 import type { AnswerBody, SnapshotReadPart } from '../protocol/index.ts';
+import type { SnapshotOptions } from './options.ts';
+import type { RequestSender } from './request-sender.ts';
 import { unexpectedAnswer } from './requests.ts';
-import type { RequestContent } from './requests.ts';
 
-type SnapshotContent = Extract<RequestContent, { kind: 'snapshot_read' }>;
-
-export const toSnapshotPart = (body: AnswerBody): SnapshotReadPart => {
+const toSnapshotPart = (body: AnswerBody): SnapshotReadPart => {
   if (body.kind !== 'snapshot_part') throw unexpectedAnswer(body, 'snapshot_part');
   return body.part;
 };
@@ -18,20 +17,59 @@ const identityOf = ({ snapshot, clusterId, epoch, revision, index, term }: Snaps
 
 /** Requests each part when the caller has taken the one before. */
 export async function* readSnapshotParts(
-  request: (content: SnapshotContent) => Promise<SnapshotReadPart>,
+  sender: RequestSender,
+  options: SnapshotOptions,
 ): AsyncGenerator<SnapshotReadPart, void, undefined> {
-  let content: SnapshotContent = { kind: 'snapshot_read', part: 0 };
-  let identity: string | undefined;
-  for (;;) {
-    const part = await request(content).catch((error: unknown) => {
-      throw content.part > 0 ? lostSnapshot(error) : error;
-    });
-    identity ??= identityOf(part);
-    checkPart(part, content.part, identity);
+  let part = await firstPart(sender, options);
+  const { snapshot } = part;
+  const identity = identityOf(part);
+  for (let number = 0; ; number += 1) {
+    checkPart(part, number, identity);
     yield part;
     if (part.last) return;
-    content = { kind: 'snapshot_read', snapshot: part.snapshot, part: content.part + 1 };
+    part = await sender
+      .request({ kind: 'snapshot_read', snapshot, part: number + 1 }, toSnapshotPart, options)
+      .catch((error: unknown) => {
+        throw lostSnapshot(error);
+      });
   }
+}
+
+const opening = { kind: 'snapshot_read', part: 0 } as const;
+
+async function firstPart(sender: RequestSender, options: SnapshotOptions): Promise<SnapshotReadPart> {
+  const stale = options.stale === true;
+  try {
+    return await sender.request({ ...opening, stale }, toSnapshotPart, options);
+  } catch (error) {
+    if (!hasErrorCode(error, 'VERSION_NOT_SUPPORTED')) throw error;
+    return stale ? sender.request(opening, toSnapshotPart, options) : confirmedFirstPart(sender, options);
+  }
+}
+
+/**
+ * A server before 0.6 sends its own state if it has no leader, and does not say so. But it tells the time only when it has applied all
+ * acknowledged writes, so a later snapshot on the same connection has them.
+ */
+async function confirmedFirstPart(
+  sender: RequestSender,
+  options: SnapshotOptions,
+): Promise<SnapshotReadPart> {
+  const confirmedLink = await sender
+    .request({ kind: 'clock' }, () => sender.link, options)
+    .catch((error: unknown) => {
+      if (!hasErrorCode(error, 'UNAVAILABLE') && !hasErrorCode(error, 'TIMED_OUT')) throw error;
+      const text = `no majority has confirmed that the server is up to date (${error.message}): ${staleSnapshotAdvice}`;
+      throw new FuturestoreError('UNAVAILABLE', text, { cause: error });
+    });
+  const toConfirmedPart = (body: AnswerBody): SnapshotReadPart => {
+    if (sender.link === confirmedLink) return toSnapshotPart(body);
+    throw new FuturestoreError(
+      'UNAVAILABLE',
+      'the connection changed while the snapshot was opened, so it may lack acknowledged writes: read it again',
+    );
+  };
+  return sender.request(opening, toConfirmedPart, options);
 }
 
 /** The server does not know the snapshot: it has closed it, or another server has it. A new snapshot may succeed. */

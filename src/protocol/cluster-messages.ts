@@ -52,14 +52,19 @@ export function transferLeaderFromMessage(
   return member === 0 ? { kind: 'transfer_leader' } : { kind: 'transfer_leader', member };
 }
 
-export function snapshotReadToMessage({ snapshot, part }: SnapshotRead): SnapshotReadMessage {
-  return { snapshot: snapshot ?? 0, part };
+export function snapshotReadToMessage({ snapshot, part, stale }: SnapshotRead): SnapshotReadMessage {
+  return { snapshot: snapshot ?? 0, part, ...(stale === true && { stale }) };
 }
 
 export function snapshotReadFromMessage(message: SnapshotReadMessage): SnapshotRead {
   const snapshot = receivedNumber(message.snapshot, 'snapshot_read.snapshot');
   const part = receivedNumber(message.part, 'snapshot_read.part');
-  return snapshot === 0 ? { kind: 'snapshot_read', part } : { kind: 'snapshot_read', snapshot, part };
+  return {
+    kind: 'snapshot_read',
+    ...(snapshot !== 0 && { snapshot }),
+    part,
+    ...(message.stale === true && { stale: true }),
+  };
 }
 
 // ---- status ----

@@ -87,8 +87,12 @@ export class FuturestoreError extends Error {
 
 /** For a server that cannot start with its data. It does not know whether the other servers still have theirs. */
 export const lostDataAdvice =
-  'Move the directory aside, and keep it. Save a snapshot from any server that still runs (futurestore snapshot save FILE). ' +
+  'Move the directory aside, and keep it. Save a snapshot from any server that still runs (futurestore snapshot save --stale FILE). ' +
   'If the other servers have a leader, replace this member (futurestore member replace NAME). Otherwise restore a snapshot.';
+
+/** For a snapshot that no majority has confirmed. An older command may print it, so it names the release. */
+export const staleSnapshotAdvice =
+  "start a majority of the servers. To save one server's state, which may lack acknowledged writes, use snapshot save --stale (since 0.6)";
 
 export const hasErrorCode = (error: unknown, code: string): error is Error =>
   error instanceof Error && 'code' in error && error.code === code;

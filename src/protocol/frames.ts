@@ -95,7 +95,13 @@ export type RequestBody =
     }
   | { readonly kind: 'rebalance'; readonly graceMs?: number }
   /** `snapshot` absent: opens a new snapshot; `part` is then 0. */
-  | { readonly kind: 'snapshot_read'; readonly snapshot?: number; readonly part: number }
+  /** `stale`: without a leader, the server's own state will do. Since level 16. */
+  | {
+      readonly kind: 'snapshot_read';
+      readonly snapshot?: number;
+      readonly part: number;
+      readonly stale?: boolean;
+    }
   | {
       readonly kind: 'acl_apply';
       /** A policy document as JSON. The codecs check only its size. */

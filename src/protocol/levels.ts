@@ -22,8 +22,9 @@ import type { RequestBody } from './frames.ts';
  * Level 13: Push.catchingUpTo and ClockResult.revision.
  * Level 14: ClockResult.restoreFloor, Subscribed.visibility, and `timeAheadMs` of a snapshot.
  * Level 15: ServerFrame.endpoints.
+ * Level 16: `stale` of a snapshot read. Without it, a server that has no leader refuses the read.
  */
-export const protocolLevel = 15;
+export const protocolLevel = 16;
 
 export const restoreFloorLevel = 14;
 
@@ -44,6 +45,8 @@ export const levelNeeded = (
 ): number => {
   if (body.kind === 'rights') return 7;
   if (body.kind === 'rights_of') return 10;
+  // Also if it is false, which an older server would not honour.
+  if (body.kind === 'snapshot_read' && body.stale !== undefined) return 16;
   const needsLevel5 =
     body.kind === 'waits' ||
     (body.kind === 'await' && (body.atLeast !== undefined || body.pattern !== undefined));

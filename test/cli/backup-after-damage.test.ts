@@ -1,4 +1,5 @@
-import { join } from 'node:path';
+import { readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { makeKey } from '../../src/cli/cluster/snapshot-keys.ts';
 import type { InProcessClient } from '../../src/cli/daemons/upkeep/port-client.ts';
@@ -9,8 +10,43 @@ import { temporaryDirectory } from '../store/disk/directories.ts';
 import {
   resolveOperation,
   ServerCluster,
+  type Agent,
   type AgentRequest,
 } from '../store/server/support/server-cluster.ts';
+
+/** `failures` gets the code of each failed request. */
+const backUp = async (
+  cluster: ServerCluster,
+  agent: Agent,
+  file: string,
+  failures: string[] = [],
+): Promise<void> => {
+  const ask = async (request: AgentRequest): Promise<unknown> => {
+    const answer = await cluster.answer(agent, agent.send(request));
+    if (answer.kind !== 'failed') return answer;
+    failures.push(answer.failure.code);
+    throw new FuturestoreError(answer.failure.code, answer.failure.message);
+  };
+  const publicKeys = [(await makeKey(0)).publicKey];
+  const job = { file, savedAtMs: 1, series: { id: 1, order: 1 }, publicKeys, dataDirectory: dirname(file) };
+  await saveBackup({ ask: ask as InProcessClient['ask'] }, job);
+};
+
+// Promise: consistent-snapshots
+test('a scheduled backup that begins as its server is cut off fails, and leaves no file', async () => {
+  const cluster = await ServerCluster.start({ servers: 3 });
+  const [alone] = cluster.followers as [number];
+  cluster.network.isolate(
+    alone,
+    cluster.ids.filter((id) => id !== alone),
+  );
+  expect(cluster.status(alone).leader).toBeDefined();
+  const directory = temporaryDirectory();
+  await expect(backUp(cluster, cluster.agent(alone), join(directory, 'backup.age'))).rejects.toThrow(
+    'no leader',
+  );
+  expect(readdirSync(directory)).toEqual([]);
+});
 
 // Promise: consistent-snapshots
 test('a scheduled backup that meets damage after its first parts is made again at once', async () => {
@@ -24,23 +60,8 @@ test('a scheduled backup that meets damage after its first parts is made again a
   const records = disk?.keys('state/') ?? [];
   disk?.loseRecord(records.find((key) => key.endsWith('/k/9')) ?? '');
   const failures: string[] = [];
-  const ask = async (request: AgentRequest): Promise<unknown> => {
-    const answer = await cluster.answer(agent, agent.send(request));
-    if (answer.kind !== 'failed') return answer;
-    failures.push(answer.failure.code);
-    throw new FuturestoreError(answer.failure.code, answer.failure.message);
-  };
-
-  const directory = temporaryDirectory();
-  const file = join(directory, 'backup.age');
-  const job = {
-    file,
-    savedAtMs: 1,
-    series: { id: 1, order: 1 },
-    publicKeys: [(await makeKey(0)).publicKey],
-    dataDirectory: directory,
-  };
-  await saveBackup({ ask: ask as InProcessClient['ask'] }, job);
+  const file = join(temporaryDirectory(), 'backup.age');
+  await backUp(cluster, agent, file, failures);
   expect(failures).toEqual(['UNAVAILABLE']);
   expect(await verifySnapshotFile(file)).toMatchObject({ records: records.length });
 });

@@ -111,7 +111,10 @@ describe('snapshot save', () => {
   test('writes a file that only its owner may read, and that verify accepts', async () => {
     const outcome = await run(['snapshot', 'save', 'backup'], serving(await snapshotParts()));
     expect(outcome).toMatchObject({ code: 0, stderr: '' });
-    expect(outcome.calls[0]).toEqual(['readSnapshot', expect.objectContaining({ timeoutMs: 30_000 })]);
+    expect(outcome.calls[0]).toEqual([
+      'readSnapshot',
+      expect.objectContaining({ timeoutMs: 30_000, stale: false }),
+    ]);
     expect(outcome.stdout).toMatch(
       new RegExp(
         `^${at('backup')} is saved: revision 1 of cluster ${clusterId} \\(epoch 1\\), saved at 2026-01-02T03:04:05\\.000Z, \\d records, \\d+ B\\n$`,

@@ -135,7 +135,7 @@ const calls = {
       [{ kind: 'certificate', realm: 'r', serial: 'a' }, request],
       [{ kind: 'principal', realm: 'r', name: 'n' }],
     ],
-    readSnapshot: [[request]],
+    readSnapshot: [[{ ...request, stale: true }]],
     close: [[{ graceMs: 5 }]],
   },
   batch: writes({}),

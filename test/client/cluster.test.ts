@@ -1,7 +1,8 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
+import { protocolLevel } from '../../src/protocol/index.ts';
 import type { AnswerBody, MemberList, Request, SnapshotReadPart } from '../../src/protocol/index.ts';
-import { World, failed, watch } from './support/world.ts';
+import { World, failed, watch, welcome } from './support/world.ts';
 
 const newMember = { name: 'server-4', peersAddress: 'fs4:7431', agentsUrl: 'wss://fs4:7421' };
 
@@ -137,10 +138,13 @@ const readAll = async (parts: AsyncIterable<SnapshotReadPart>): Promise<number[]
   return numbers;
 };
 
+const currentServer = (world: World): ReturnType<World['server']> =>
+  Object.assign(world.server('wss://a'), { welcome: { ...welcome, level: protocolLevel } });
+
 describe('a snapshot', () => {
   test('is read part by part: each one is requested when the one before was taken', async () => {
     const world = new World();
-    const server = world.server('wss://a');
+    const server = currentServer(world);
     server.handle = serving();
     const parts = world.client().readSnapshot();
     const first = watch(parts.next());
@@ -165,7 +169,7 @@ describe('a snapshot', () => {
     ['a part out of turn', (number) => (number === 1 ? { part: 2 } : {}), 'PROTOCOL_ERROR'],
   ])('with %s is refused', async (_what, change, code) => {
     const world = new World();
-    world.server('wss://a').handle = serving(change);
+    currentServer(world).handle = serving(change);
     const read = watch(readAll(world.client().readSnapshot()));
     await world.advance(10);
     expect(read).toMatchObject({ state: 'rejected', error: { code } });
@@ -173,12 +177,54 @@ describe('a snapshot', () => {
 
   test('fails as retryable if its server no longer knows it', async () => {
     const world = new World();
-    world.server('wss://a').handle = (request) =>
+    currentServer(world).handle = (request) =>
       request.body.kind === 'snapshot_read' && request.body.part === 1
         ? failed('INVALID_ARGUMENT', 'snapshot 77 is not open on this server')
         : serving()(request);
     const read = watch(readAll(world.client().readSnapshot()));
     await world.advance(10);
     expect(read).toMatchObject({ state: 'rejected', error: { code: 'UNAVAILABLE' } });
+  });
+});
+
+// Promise: consistent-snapshots
+describe('a snapshot from a server that would send a stale one unasked', () => {
+  const olderServer = (world: World): ReturnType<World['server']> =>
+    Object.assign(world.server('wss://a'), { welcome: { ...welcome, level: 15 } });
+  const time: AnswerBody = { kind: 'clock', clusterTimeMs: 1 };
+
+  test('fails without a majority, unless it may be stale', async () => {
+    const world = new World();
+    const server = olderServer(world);
+    server.handle = (request) =>
+      request.body.kind === 'clock' ? failed('UNAVAILABLE', 'no leader') : serving()(request);
+    const client = world.client();
+    const refused = watch(readAll(client.readSnapshot({ timeoutMs: 1000 })));
+    const stale = watch(readAll(client.readSnapshot({ stale: true })));
+    await world.advance(2000);
+    expect(refused.error).toMatchObject({
+      code: 'UNAVAILABLE',
+      message: expect.stringContaining('--stale') as string,
+    });
+    expect(stale.value).toEqual([0, 1, 2]);
+    expect(server.connection.requests.filter(({ body }) => 'stale' in body)).toEqual([]);
+  });
+
+  test.each([
+    { reconnects: false, outcome: { value: [0, 1, 2] } },
+    { reconnects: true, outcome: { error: { code: 'UNAVAILABLE' } } },
+  ])('counts only on the connection that a majority has confirmed: %o', async ({ reconnects, outcome }) => {
+    const world = new World();
+    const server = olderServer(world);
+    server.handle = (request) => {
+      if (request.body.kind === 'clock') return time;
+      return reconnects ? undefined : serving()(request);
+    };
+    const read = watch(readAll(world.client().readSnapshot()));
+    await world.advance(10);
+    server.handle = serving();
+    if (reconnects) server.connection.break();
+    await world.advance(10_000);
+    expect(read).toMatchObject(outcome);
   });
 });

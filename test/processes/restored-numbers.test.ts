@@ -29,7 +29,14 @@ beforeAll(async () => {
   rmSync(cluster.serverPath(1, 'data'), { recursive: true });
   cpSync(cluster.path('cold'), cluster.serverPath(1, 'data'), { recursive: true });
   cluster.startServer(1);
-  const save = ['snapshot', 'save', cluster.path('backup'), '--profile', cluster.path('admin.yaml')];
+  const save = [
+    'snapshot',
+    'save',
+    '--stale',
+    cluster.path('backup'),
+    '--profile',
+    cluster.path('admin.yaml'),
+  ];
   expect(await run(save)).toMatchObject({ code: 0 });
   await cluster.kill(1);
 });

@@ -252,6 +252,7 @@ const requestBody: fc.Arbitrary<RequestBody> = fc.oneof(
   ),
   record({ kind: fc.constant('rebalance' as const) }, { graceMs: departureGraceMs }),
   plain({ kind: fc.constant('snapshot_read' as const), part: fc.constant(0) }),
+  plain({ kind: fc.constant('snapshot_read' as const), part: fc.constant(0), stale: fc.constant(true) }),
   plain({ kind: fc.constant('snapshot_read' as const), snapshot: identifier, part: number }),
   plain({ kind: fc.constant('acl_get' as const) }),
   plain({ kind: fc.constant('rights' as const) }),

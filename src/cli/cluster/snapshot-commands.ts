@@ -24,6 +24,7 @@ import { makeKey, publicKeysOf, secretKeysOf } from './snapshot-keys.ts';
 
 interface SaveOptions extends ClientOptions {
   readonly force?: true;
+  readonly stale?: true;
   readonly toKey?: readonly string[];
 }
 
@@ -50,6 +51,7 @@ const writeSummary = async (
 interface ReadOptions {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+  readonly stale: boolean;
 }
 
 /**
@@ -117,7 +119,7 @@ const save = async (environment: CommandEnvironment, name: string, options: Save
   const publicKeys = options.toKey === undefined ? [] : await publicKeysOf(environment, options.toKey);
   await withClient(environment, options, async (client) => {
     const summary = await untilInterrupted(environment, (signal) =>
-      saveTo(environment, client, file, publicKeys, { timeoutMs, signal }),
+      saveTo(environment, client, file, publicKeys, { timeoutMs, signal, stale: options.stale === true }),
     );
     await writeSummary(environment, file, summary, options.json === true, 'is saved');
   });
@@ -175,6 +177,7 @@ export const addSnapshotCommands = (program: Command, environment: CommandEnviro
     .description('save a consistent snapshot of the running cluster to a file')
     .argument('<file>')
     .option('--force', 'replace the file if it exists')
+    .option('--stale', "if there is no leader, save one server's state, which may lack acknowledged writes")
     .option(
       '--to-key <key>',
       'encrypt the file for this public key (age1…), or for those in this file; can be repeated',

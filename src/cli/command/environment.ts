@@ -159,7 +159,7 @@ export interface CommandClient extends FuturesClient {
     options: RequestOptions & { readonly untilMs?: number },
   ): Promise<AccessChange>;
   restore(revocation: Revocation, options: RequestOptions): Promise<AccessChange>;
-  readSnapshot(options: RequestOptions): AsyncIterable<SnapshotReadPart>;
+  readSnapshot(options: RequestOptions & { readonly stale: boolean }): AsyncIterable<SnapshotReadPart>;
 }
 
 export interface CommandEnvironment {

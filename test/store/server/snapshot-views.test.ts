@@ -18,6 +18,8 @@ const partOf = (body: AnswerBody): SnapshotReadPart => {
 const read = (agent: Agent, part: number, snapshot?: number): number =>
   agent.send({ kind: 'snapshot_read', part, ...(snapshot !== undefined && { snapshot }) });
 
+const staleRead = { kind: 'snapshot_read', part: 0, stale: true } as const;
+
 const readAll = async (cluster: ServerCluster, agent: Agent): Promise<SnapshotReadPart[]> => {
   const parts = [partOf(await cluster.answer(agent, read(agent, 0)))];
   for (let last = parts[0]; last !== undefined && !last.last; last = parts.at(-1))
@@ -164,7 +166,27 @@ describe('a snapshot that a client reads', () => {
     expect(cluster.fatal).toEqual([]);
   });
 
-  test('is available without a leader after a while, and sooner for a request with a short timeout', async () => {
+  // Promise: consistent-snapshots
+  test.each(['leader', 'follower'])('is refused by a %s that is cut off', async (role) => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    const alone = (role === 'leader' ? cluster.leader : cluster.followers[0]) as number;
+    cluster.network.isolate(
+      alone,
+      cluster.ids.filter((id) => id !== alone),
+    );
+    const agent = cluster.agent(alone);
+    // The first request comes while the server still believes in its leader.
+    for (let round = 0; round < 2; round += 1)
+      expect(await cluster.answer(agent, read(agent, 0))).toMatchObject({
+        failure: { code: 'UNAVAILABLE', message: expect.stringContaining('--stale') as string },
+      });
+    cluster.network.heal();
+    await cluster.converged();
+    partOf(await cluster.answer(agent, read(agent, 0)));
+    expect(cluster.fatal).toEqual([]);
+  });
+
+  test('with stale, is available without a leader after a while, and sooner for a request with a short timeout', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     await fill(cluster, cluster.leader as number, 3, 10);
     await cluster.converged();
@@ -173,11 +195,11 @@ describe('a snapshot that a client reads', () => {
     await cluster.time.run(5000);
     const agent = cluster.agent(left);
     const beganMs = cluster.time.nowMs;
-    const parts = await readAll(cluster, agent);
-    expect(parts[0]?.revision).toBe(3);
+    const first = await cluster.answer(agent, agent.send(staleRead));
+    expect(partOf(first)).toMatchObject({ revision: 3, last: true });
     expect(cluster.time.nowMs - beganMs).toBeGreaterThan(2900);
     expect(cluster.time.nowMs - beganMs).toBeLessThan(3500);
-    const hasty = agent.send({ kind: 'snapshot_read', part: 0, timeoutMs: 800 });
+    const hasty = agent.send({ ...staleRead, timeoutMs: 800 });
     partOf(await cluster.answer(agent, hasty));
     expect(cluster.fatal).toEqual([]);
   });
@@ -194,7 +216,7 @@ describe('a snapshot that a client reads', () => {
       failure: { code: 'LIMIT_EXCEEDED' },
     });
     gone.close();
-    partOf(await cluster.answer(agent, read(agent, 0)));
+    partOf(await cluster.answer(agent, agent.send(staleRead)));
     expect(cluster.fatal).toEqual([]);
   });
 });

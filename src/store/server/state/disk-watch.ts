@@ -15,7 +15,7 @@ const retryAfterMs = 60_000;
 const bytesPerMs = 16 * 1024;
 
 const advice =
-  'save a snapshot before this server stops (futurestore snapshot save FILE). ' +
+  'save a snapshot before this server stops (futurestore snapshot save --stale FILE). ' +
   'Then stop it and replace it (futurestore member replace NAME), or restore the snapshot if the others are not a majority';
 
 type Condition =

@@ -2,12 +2,12 @@
  * Serves snapshots to clients, part by part. A snapshot is a view of the state at one moment. The old data is kept
  * for as long as a view is open, so the number of views is limited, and a view is closed when its client is gone.
  *
- * 1. A request for a new snapshot is queued until this server has caught up with the leader. If there is no leader for long, the snapshot
- *    starts anyway, so that a cluster without a majority can still be saved.
+ * 1. A request for a new snapshot is queued until this server has caught up with the leader. If there is no leader for long, it is
+ *    refused. With `stale` it starts instead, so that a cluster without a majority can still be saved.
  * 2. The view is opened, and part 0 is sent. The client requests the other parts in order, and may repeat its latest request.
  * 3. After the final part, the view is finished: its reader is closed, and that part is kept for a while, in case the answer was lost.
  */
-import type { AnswerBody, SnapshotReadPart } from '../../../protocol/index.ts';
+import { staleSnapshotAdvice, type AnswerBody, type SnapshotReadPart } from '../../../protocol/index.ts';
 import type { SnapshotReader } from '../../disk/index.ts';
 import type { Environment, Logger } from '../environment.ts';
 import type { GatewayRequest } from '../port.ts';
@@ -28,7 +28,8 @@ const finishedKeepMs = 10_000;
 type ReadRequest = Extract<GatewayRequest, { readonly kind: 'snapshot_read' }>;
 
 interface QueuedRequest {
-  /** How long to wait for a leader before the local state is used. */
+  /** Whether the local state will do if there is no leader. */
+  readonly acceptsStale: boolean;
   readonly leaderWaitMs: number;
   /** When this server last knew a leader, or when the request arrived if that was later. */
   leaderlessSinceMs: number;
@@ -57,7 +58,7 @@ export interface SnapshotViewsOptions {
   readonly whenOnDisk: () => Promise<void>;
   /** See `SnapshotReadPart.timeAheadMs`. */
   readonly timeAheadMs?: () => number | undefined;
-  /** Without a leader, a new snapshot begins after at most this time. */
+  /** Without a leader, a new snapshot is refused, or begins stale, after at most this time. */
   readonly leaderlessMsMax: number;
   readonly answer: (inFlight: InFlight, body: AnswerBody) => void;
 }
@@ -91,9 +92,9 @@ export class SnapshotViews {
    *
    * Returns true if a new snapshot was queued. The caller must then call `startQueued` once this server's state is as new as the leader's.
    */
-  read(inFlight: InFlight, { snapshot, part }: ReadRequest): boolean {
+  read(inFlight: InFlight, { snapshot, part, stale = false }: ReadRequest): boolean {
     const { answer } = this.#options;
-    if (snapshot === undefined) return this.#queueNewSnapshot(inFlight, part);
+    if (snapshot === undefined) return this.#queueNewSnapshot(inFlight, part, stale);
     const view = this.#views.get(snapshot);
     if (view === undefined) {
       const message = `snapshot ${snapshot} is not open on this server: start a new one`;
@@ -102,7 +103,7 @@ export class SnapshotViews {
     return false;
   }
 
-  #queueNewSnapshot(inFlight: InFlight, part: number): boolean {
+  #queueNewSnapshot(inFlight: InFlight, part: number, acceptsStale: boolean): boolean {
     const { answer, environment, leaderlessMsMax } = this.#options;
     if (part !== 0) {
       answer(inFlight, failed('INVALID_ARGUMENT', `a new snapshot starts with part 0, not ${part}`));
@@ -118,7 +119,7 @@ export class SnapshotViews {
     const nowMs = environment.monotonicMs();
     // Wait at most half of the request's remaining time, so that it can still be answered.
     const leaderWaitMs = Math.min(leaderlessMsMax, (inFlight.deadlineMs - nowMs) / 2);
-    this.#queue.set(inFlight, { leaderWaitMs, leaderlessSinceMs: nowMs });
+    this.#queue.set(inFlight, { acceptsStale, leaderWaitMs, leaderlessSinceMs: nowMs });
     return true;
   }
 
@@ -238,12 +239,13 @@ export class SnapshotViews {
     return this.#queue.size === 0;
   }
 
-  /** Starts the snapshots that have waited too long for a leader, and closes idle views. */
+  /** Decides the requests that have waited too long for a leader, and closes idle views. */
   tick(nowMs: number, hasLeader: boolean): void {
     this.#dropAbandonedRequests();
     for (const [inFlight, request] of this.#queue) {
       if (hasLeader) request.leaderlessSinceMs = nowMs;
-      else if (nowMs - request.leaderlessSinceMs >= request.leaderWaitMs) this.startQueued(inFlight);
+      else if (nowMs - request.leaderlessSinceMs >= request.leaderWaitMs)
+        this.#decideWithoutLeader(inFlight, request);
     }
     for (const view of this.#views.values()) {
       if (view.isBusy || nowMs < view.closeAtMs) continue;
@@ -251,6 +253,12 @@ export class SnapshotViews {
         this.#options.logger.warn({ err: error }, 'failed to close a snapshot reader'),
       );
     }
+  }
+
+  #decideWithoutLeader(inFlight: InFlight, { acceptsStale }: QueuedRequest): void {
+    if (acceptsStale) return this.startQueued(inFlight);
+    this.#queue.delete(inFlight);
+    this.#options.answer(inFlight, failed('UNAVAILABLE', `the server has no leader: ${staleSnapshotAdvice}`));
   }
 
   async #close(view: View): Promise<void> {
