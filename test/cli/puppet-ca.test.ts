@@ -73,6 +73,32 @@ test('a server gets all its files, and the docs keep its list fresh', async () =
   });
 });
 
+test("unpacking a server's files again keeps the list that its host has refreshed", async () => {
+  const root = at('refreshing');
+  const list = join(root, 'etc', 'futurestore', 'ca', 'puppet-crl.pem');
+  mkdirSync(root);
+  await runCommand(['init', at('again'), '--puppet-ca', at('ca_crt.pem')]);
+  const unpack = async (...args: readonly string[]): Promise<readonly string[]> => {
+    const { stdoutBytes, stderr } = await runCommand(['host-files', ...args, '--dir', at('again')]);
+    execFileSync('tar', ['-x', '-C', root], { input: stdoutBytes });
+    const unpacked = readFileSync(list, 'utf8');
+    writeFileSync(list, 'refreshed');
+    return [unpacked, stderr];
+  };
+  const first = readFileSync(at('ca_crl.pem'), 'utf8');
+  const kept = ['refreshed', expect.stringContaining('add --with-crl if the host lacks it') as string];
+  expect(await unpack('server-1')).toEqual([first, '']);
+  expect(await unpack('server-1')).toEqual(kept);
+  expect(await unpack('server-1')).toEqual(kept);
+  expect(await unpack('server-1', '--with-crl')).toEqual([first, '']);
+  expect(await unpack('server-2')).toEqual([first, '']);
+
+  const changed = await makeRevocationList(await makeAuthority('CN=Puppet CA: puppet.example.com'));
+  writeFileSync(at('again', 'ca', 'puppet-crl.pem'), changed);
+  expect(await unpack('server-1')).toEqual([changed, '']);
+  expect(await unpack('server-1')).toEqual(kept);
+});
+
 test('the module for Puppet has the same rules', () => {
   const template = readFileSync(resolve('puppet', 'templates', 'policy.yaml.epp'), 'utf8').replace(
     /<% if \$restrict_sensitive[^]*?else/,
@@ -84,12 +110,16 @@ test('the module for Puppet has the same rules', () => {
   expect(policies).toEqual(withRole(made, { realm: 'puppet', name: 'reader' }, 'viewer').policies);
 });
 
-test('without a list, the command says what that means', async () => {
+test('without a list, the command is refused unless that is asked for', async () => {
   const alone = at('alone');
   mkdirSync(alone);
   copyFileSync(at('ca_crt.pem'), join(alone, 'ca.pem'));
-  const made = await runCommand(['init', at('without'), '--puppet-ca', join(alone, 'ca.pem')]);
-  expect(made.stdout).toContain('specify the list with --puppet-crl FILE');
+  const command = ['init', at('without'), '--puppet-ca', join(alone, 'ca.pem')];
+  const refused = await runCommand(command);
+  expect(refused).toMatchObject({ code: 2, stdout: '' });
+  expect(refused.stderr).toContain('with --puppet-crl FILE, or accept that with --no-puppet-crl');
+  expect(existsSync(at('without'))).toBe(false);
+  expect(await runCommand([...command, '--no-puppet-crl'])).toMatchObject({ code: 0 });
   expect(readPolicyDocument(at('without', 'policy.yaml')).realms['puppet']?.tls?.crl).toBeUndefined();
 });
 

@@ -58,7 +58,7 @@ export const checkedHost = (host: string): string => {
 
 interface InitCommandOptions extends LayoutOptions {
   readonly puppetCa?: string;
-  readonly puppetCrl?: string;
+  readonly puppetCrl?: string | false;
   readonly json?: true;
 }
 
@@ -67,7 +67,7 @@ const readOptionalPuppetCa = (
   { puppetCa: caFile, puppetCrl: crlFile }: InitCommandOptions,
 ): PuppetCa | undefined => {
   if (crlFile !== undefined && caFile === undefined)
-    throw new UsageError('--puppet-crl requires --puppet-ca FILE');
+    throw new UsageError(`--${crlFile === false ? 'no-' : ''}puppet-crl requires --puppet-ca FILE`);
   if (caFile === undefined || caFile === '') return undefined;
   const crlPath = crlFile && resolve(workingDirectory, crlFile);
   return readPuppetCa(resolve(workingDirectory, caFile), crlPath);
@@ -100,11 +100,9 @@ const init = async (
       'to run a server on another host (docs/guides/deployment.md), unpack its files there:\n' +
         `  futurestore host-files server-1 --dir ${shellWord(layout.directory)}\n`,
     );
-  if (puppetCa === undefined) return;
+  if (puppetCa?.list === undefined) return;
   environment.stdout.write(
-    puppetCa.list === undefined
-      ? "no revocation list was found, so nodes that Puppet's CA revokes can still connect: specify the list with --puppet-crl FILE\n"
-      : "ca/puppet-crl.pem is a copy of Puppet's revocation list: refresh it every hour on each server (docs/guides/identity.md)\n",
+    "ca/puppet-crl.pem is a copy of Puppet's revocation list: refresh it every hour on each server (docs/guides/identity.md)\n",
   );
 };
 
@@ -149,6 +147,7 @@ export const addClusterCommands = (program: Command, environment: CommandEnviron
       "accept node certificates from this Puppet CA: its ca_crt.pem, or any agent's ca.pem",
     )
     .option('--puppet-crl <file>', "the Puppet CA's revocation list (default: ca_crl.pem next to ca_crt.pem)")
+    .option('--no-puppet-crl', "use no revocation list, and so accept nodes that Puppet's CA has revoked")
     .option('--json', 'print JSON')
     .action((directory: string, options: InitCommandOptions) => init(environment, directory, options));
   withLayoutOptions(program.command('dev'))

@@ -5,11 +5,13 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
 import { dataFilesOf, findHost, restoredDataOf, settingsFilesOf } from './host-files.ts';
+import { PackedLists } from './packed-lists.ts';
 import { tarEnd, tarEntry } from './tar.ts';
 
 interface HostFilesOptions {
   readonly dir: string;
   readonly withData?: true;
+  readonly withCrl?: true;
 }
 
 const hostFiles = async (
@@ -32,15 +34,24 @@ const hostFiles = async (
     );
   if (options.withData !== true && data !== undefined)
     stderr.write(`futurestore: ${data} is not included: add --with-data if the host lacks it\n`);
+  const packedLists = new PackedLists(host);
+  // A restored server gets a new /etc/futurestore, so it has no list to keep.
+  const omitted =
+    (options.withCrl ?? options.withData) ? [] : settings.filter((file) => packedLists.has(file));
+  for (const { path } of omitted)
+    stderr.write(
+      `futurestore: /${path} is not included again, because the host may have a newer list: add --with-crl if the host lacks it\n`,
+    );
 
   const write = (bytes: Uint8Array): Promise<void> =>
     new Promise((done, fail) => {
       if (stdout.write(bytes, (error) => (error ? fail(error) : done())) !== false) done();
     });
-  for (const file of settings) await write(tarEntry(file, file.modifiedSeconds));
+  for (const file of settings) if (!omitted.includes(file)) await write(tarEntry(file, file.modifiedSeconds));
   if (options.withData === true && data !== undefined)
     for (const file of dataFilesOf(data)) await write(tarEntry(file, file.modifiedSeconds));
   await write(tarEnd);
+  packedLists.record(settings);
 };
 
 export const addHostFilesCommand = (program: Command, environment: CommandEnvironment): void => {
@@ -50,6 +61,10 @@ export const addHostFilesCommand = (program: Command, environment: CommandEnviro
     .argument('<name>', "a server's name, as in member list, or an agent's")
     .option('--dir <dir>', 'the cluster directory that init created', defaultDirectory)
     .option('--with-data', 'include the data of a restored server; never unpack it over existing data')
+    .option(
+      '--with-crl',
+      'include a revocation list that an earlier archive had, even if the host has a newer one',
+    )
     .addHelpText(
       'after',
       '\nInstall the program on the host first. Then unpack the archive as root: tar -x -C /',
