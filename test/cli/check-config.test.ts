@@ -264,6 +264,38 @@ describe('check-config', () => {
     }
   });
 
+  test('accepts a bundle with an expired CA, unless that CA is needed', async () => {
+    const expired = { notAfter: -1 };
+    const [old, current] = await Promise.all([
+      makeAuthority('CN=Old', undefined, expired),
+      makeAuthority('CN=New'),
+    ]);
+    const belowOld = await makeAuthority('CN=Below old', old);
+    const expiredBelow = await makeAuthority('CN=Below new', current, expired);
+    const checkWith = async (issuer: Authority, ...bundle: readonly Authority[]): Promise<Outcome> => {
+      writeFileSync(at('bundle.pem'), bundle.map(({ pem }) => pem).join(''));
+      const credentials = await issue(issuer, { subject: 'CN=web1' });
+      const profile = { endpoints: ['wss://127.0.0.1:7421'], ca: 'bundle.pem', ...credentials };
+      writeFileSync(at('bundled.yaml'), stringify(profile));
+      return runCommand(['check-config', at('bundled.yaml')], { nowMs: Date.now() });
+    };
+    expect(await checkWith(current, old, current)).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/warning: .*the CA Old expired at .*: remove it from the file/) as string,
+    });
+    const refusals: readonly (readonly [Authority, ...Authority[]])[] = [
+      [current, old],
+      [old, old, current],
+      [current, belowOld, old],
+      [current, expiredBelow, current],
+    ];
+    for (const [issuer, ...bundle] of refusals)
+      expect(await checkWith(issuer, ...bundle)).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining('expired at') as string,
+      });
+  });
+
   test('warns of what is right, but was perhaps not meant', async () => {
     writeFileSync(at('open.key'), readFileSync(at('admin.key')), { mode: 0o644 });
     expect((await check('open.key')).stdout).toMatch(

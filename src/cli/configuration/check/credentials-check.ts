@@ -13,6 +13,7 @@ import { shellWord } from '../../command/output.ts';
 import { staleListProblem } from '../../daemons/stale-lists.ts';
 import { readBytes, readPemFile, readText } from '../../daemons/server-files.ts';
 import type { FileToCheck, Findings, FoundTable } from './findings.ts';
+import { isSpareAuthority } from './spare-authorities.ts';
 
 const invalid = (message: string, cause?: unknown): FuturestoreError =>
   new FuturestoreError('CONFIGURATION_INVALID', message, { cause });
@@ -37,12 +38,16 @@ export const credentialTable = (found: readonly FoundCredential[]): FoundTable =
   ]),
 });
 
-/** Returns warnings for credentials that expire soon. Throws CONFIGURATION_INVALID for one that is not valid now. */
+/** Returns warnings for credentials that expire soon. Throws CONFIGURATION_INVALID for one that is needed and not valid now. */
 export const expiryWarnings = (found: readonly FoundCredential[], nowMs: number): string[] =>
   found.flatMap((credential) => {
     const { name, role, fromMs, untilMs, files } = credential;
     const what = role === 'revocation list' ? 'the revocation list' : 'the certificate';
     const state = validityState(credential, nowMs);
+    if (isSpareAuthority(credential, found, nowMs))
+      return state === 'expired'
+        ? [`${files[0]}: the CA ${name} expired at ${isoTime(untilMs)}: remove it from the file`]
+        : [`${files[0]}: the CA ${name} is not valid before ${isoTime(fromMs)}`];
     if (state === 'expired')
       throw invalid(`${files[0]}: ${what} of ${name} expired at ${isoTime(untilMs)}: renew it`);
     if (state === 'not valid yet')
