@@ -139,6 +139,7 @@ const pathProblemText = (problem: PathProblem, path: Path): string | undefined =
       // `authority` is the CA whose list has the revocation. A CA higher up has revoked the CA below it.
       return problem.authority === directIssuer ? 'is revoked' : 'was signed by a revoked CA';
     case 'list_missing':
+    case 'out_of_scope':
     case 'list_expired':
       return undefined;
     default:

@@ -26,6 +26,7 @@ export {
 } from './certificates.ts';
 export { clientCertificateProblem, clientPemProblem, dnsNamesIn } from './client-certificates.ts';
 export { certificateFacts, credentialsIn, type CredentialFacts, type PemCredential } from './credentials.ts';
+export { listAddressesIn, listScopeOf, type ListScope } from './list-scope.ts';
 export { hasNameConstraints, permitsName } from './name-constraints.ts';
 export {
   authorityOf,

@@ -5,13 +5,20 @@
  */
 import { createHash } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
+import { certificateParts } from './certificate-parts.ts';
 import { issuersOf, serialOf } from './certificates.ts';
+import { listAddressesIn, type ListScope } from './list-scope.ts';
 import { allowedClockSkewMs, validityOf } from './validity.ts';
 import type { Validity } from './validity.ts';
 
 interface Issued extends Validity {
   /** As `serialOf` returns it. */
   readonly serial: string;
+}
+
+interface Leaf extends Issued {
+  /** As `listAddressesIn` returns them. Without any, only a list that names no address covers the certificate. */
+  readonly listAddresses?: readonly string[] | undefined;
 }
 
 export interface Authority extends Issued {
@@ -28,6 +35,8 @@ export interface RevokedSerials {
   readonly serials: ReadonlySet<string>;
   /** Milliseconds since 1970. */
   readonly untilMs: number;
+  /** Absent if the list is for all certificates of its issuer. */
+  readonly scope?: ListScope | undefined;
 }
 
 export type PathProblem =
@@ -36,6 +45,8 @@ export type PathProblem =
   /** `authority` has revoked the certificate, or the authority below it in the path. */
   | { readonly kind: 'revoked'; readonly authority: Authority; readonly serial: string }
   | { readonly kind: 'list_missing'; readonly authority: Authority }
+  /** `authority` has a list, but for other certificates. */
+  | { readonly kind: 'out_of_scope'; readonly authority: Authority }
   | { readonly kind: 'list_expired'; readonly authority: Authority; readonly untilMs: number };
 
 export const authorityOf = (certificate: X509Certificate): Authority => ({
@@ -62,12 +73,28 @@ export const pathsFrom = (
   return above.length === 0 ? [path] : above.flatMap((one) => pathsFrom(one, trusted, path));
 };
 
+const addressesOf = (issued: Leaf | Authority): readonly string[] => {
+  if (!('certificate' in issued)) return issued.listAddresses ?? [];
+  try {
+    return listAddressesIn(certificateParts(issued.certificate.raw).extensions);
+  } catch {
+    return [];
+  }
+};
+
+const covers = ({ scope }: RevokedSerials, issued: Leaf | Authority): boolean => {
+  if (scope === undefined) return true;
+  const { only, addresses } = scope;
+  if (only === ('certificate' in issued ? 'leaves' : 'authorities')) return false;
+  return addresses === undefined || addressesOf(issued).some((address) => addresses.includes(address));
+};
+
 /**
  * Everything that is wrong with the certificate and its path: dates first, then revocations, each from the certificate upwards. The caller
  * decides what it tolerates. A date that cannot be read is a problem.
  */
 export const pathProblems = (
-  leaf: Issued,
+  leaf: Leaf,
   path: Path,
   nowMs: number,
   listsOf: (authority: Authority) => readonly RevokedSerials[],
@@ -83,12 +110,15 @@ export const pathProblems = (
   }
   for (const [at, authority] of path.entries()) {
     // The certificate that this authority has issued.
-    const { serial } = path[at - 1] ?? leaf;
+    const issued = path[at - 1] ?? leaf;
+    const { serial } = issued;
     const lists = listsOf(authority);
-    const untilMs = Math.max(...lists.map((list) => list.untilMs));
+    const covering = lists.filter((list) => covers(list, issued));
+    const untilMs = Math.max(...covering.map((list) => list.untilMs));
     if (lists.some(({ serials }) => serials.has(serial)))
       problems.push({ kind: 'revoked', authority, serial });
     else if (lists.length === 0) problems.push({ kind: 'list_missing', authority });
+    else if (covering.length === 0) problems.push({ kind: 'out_of_scope', authority });
     else if (untilMs <= nowMs) problems.push({ kind: 'list_expired', authority, untilMs });
   }
   return problems;

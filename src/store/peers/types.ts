@@ -93,7 +93,13 @@ export interface PolicyTrial {
   /** Canonical JSON. */
   readonly document: Uint8Array;
   /** A certificate that must still be accepted. `issuer` is the fingerprint of its authority. */
-  readonly author?: { readonly realm: string; readonly issuer: string; readonly serial: string };
+  readonly author?: {
+    readonly realm: string;
+    readonly issuer: string;
+    readonly serial: string;
+    /** The addresses of its revocation lists. Not sent to peers, so only the server that received the request compares them. */
+    readonly listAddresses?: readonly string[];
+  };
 }
 
 /** Asks whether the receiver can use the policies. */

@@ -9,7 +9,7 @@ import { afterAll, describe, expect } from 'vitest';
 import { certificateProblem } from '../../../src/client/sealed/certificates.ts';
 import { renewRevocationList } from '../../../src/lib/issuing/index.ts';
 import { Realms } from '../../../src/store/gateway/identity/identity.ts';
-import { extensions, makePki, nowMs, serials } from './pki.ts';
+import { extensions, makePki, nowMs, scopeFields, serials } from './pki.ts';
 import type { Hash, KeyType, ListShape, Pki, PkiShape } from './pki.ts';
 import { hasPrograms } from '../../support/requirements.ts';
 
@@ -80,6 +80,12 @@ const ahead = { from: 1 };
 const unknownCa = 'not signed by a CA that this producer trusts';
 const revoked: Verdicts = ['certificate revoked', 'was revoked by', 'is revoked'];
 
+const { address, onlyLeaves, onlyAuthorities } = scopeFields;
+const listFor = (...fields: readonly Buffer[]): ListShape => ({ extensions: [extensions.scope(fields)] });
+const naming = (...points: readonly Buffer[][]) => ({ extensions: { points: extensions.points(...points) } });
+const outOfScope: Verdicts = ['CRL', 'is for other certificates', ok];
+const partial: Verdicts = ['CRL', 'is a partial list', ok];
+
 const accepted: readonly (readonly [string, PkiShape])[] = [
   ['the shapes of a Puppet CA', { root: { key: 'rsa' }, intermediate: { key: 'rsa' }, leaf: { key: 'rsa' } }],
   [
@@ -101,6 +107,20 @@ const accepted: readonly (readonly [string, PkiShape])[] = [
     { list: { revoked: [serials.intermediate] }, rootList: { revoked: [serials.leaf] } },
   ],
   ['a list of version 1', { list: { version1: true } }],
+  ['a list for leaves only', { list: listFor(onlyLeaves) }],
+  ['a list of the root for CAs only', { rootList: listFor(onlyAuthorities) }],
+  [
+    "a list with the leaf's address",
+    { leaf: naming([address('a')]), list: listFor(address('a'), onlyLeaves) },
+  ],
+  [
+    "a list with one of the leaf's addresses",
+    { leaf: naming([address('b')], [address('c', 'a')]), list: listFor(address('d', 'a')) },
+  ],
+  [
+    "a list with the intermediate's address",
+    { root: naming([address('a')]), intermediate: naming([address('a')]), rootList: listFor(address('a')) },
+  ],
   ['an intermediate that is trusted without its root', { trusted: 'intermediate' }],
   ['an expired intermediate beside its renewal', { intermediate: over, renewed: {} }],
 ];
@@ -157,6 +177,11 @@ const refused: readonly Case[] = [
     ['excluded subtree', 'has name constraints', 'outside the name constraints'],
   ],
   ['a revoked leaf', { list: { revoked: ['06', serials.leaf, '08'] } }, revoked],
+  [
+    'a leaf revoked in a list with its address',
+    { leaf: naming([address('a')]), list: { ...listFor(address('a')), revoked: [serials.leaf] } },
+    revoked,
+  ],
   ['a leaf revoked in a list of version 1', { list: { version1: true, revoked: [serials.leaf] } }, revoked],
   [
     'a revoked intermediate',
@@ -251,8 +276,8 @@ const differences: Readonly<Record<string, readonly Case[]>> = {
       [ok, 'has name constraints', ok],
     ],
     [
-      'a list for leaves only',
-      { list: { extensions: [extensions.onlyLeaves] } },
+      'a delta list that is not marked critical',
+      { list: { extensions: [extensions.delta] } },
       [ok, 'is a partial list', ok],
     ],
     ['a list that never expires', { list: { until: null } }, [ok, 'no next update date', ok]],
@@ -300,6 +325,34 @@ const differences: Readonly<Record<string, readonly Case[]>> = {
       ['unable to get certificate CRL', 'there is no list', ok],
     ],
     [
+      'a list with another address',
+      { leaf: naming([address('b')]), list: listFor(address('a')) },
+      outOfScope,
+    ],
+    ['a list with an address, for a leaf without', { list: listFor(address('a')) }, outOfScope],
+    [
+      'a list with an address that is not critical',
+      { list: { extensions: [extensions.scope([address('a')], false)] } },
+      outOfScope,
+    ],
+    [
+      "a root's list with only the leaf's address",
+      { leaf: naming([address('a')]), rootList: listFor(address('a')) },
+      outOfScope,
+    ],
+    ['a list for CAs only', { list: listFor(onlyAuthorities) }, outOfScope],
+    ['a list of the root for leaves only', { rootList: listFor(onlyLeaves) }, outOfScope],
+    ...(['forKeyCompromise', 'otherIssuer'] as const).map((field): Case => [
+      `an address of the leaf with the restriction ${field}`,
+      { leaf: naming([address('a'), scopeFields[field]]), list: listFor(address('a')) },
+      outOfScope,
+    ]),
+    ...(['onlyKeyCompromise', 'indirect', 'onlyAttributes'] as const).map((field): Case => [
+      `a list with the restriction ${field}`,
+      { leaf: naming([address('a')]), list: listFor(address('a'), scopeFields[field]) },
+      partial,
+    ]),
+    [
       'an unknown critical extension in a list',
       { list: { extensions: [extensions.unknown(true)] } },
       ['unhandled critical CRL', 'is a partial list', ok],
@@ -332,6 +385,15 @@ describe.skipIf(!hasOpenssl)('like openssl verify, servers and producers', () =>
     ['signed with an unknown algorithm', { hash: 'sha224' }],
   ] as const)('refuse a leaf that is revoked in a list that is %s', async (_, list) => {
     expect(await verdictsOn({ list: { ...list, revoked: [serials.leaf] } })).not.toContain(ok);
+  });
+
+  test("a server refuses a file with two parts of a CA's list", async () => {
+    const [one, other] = ['a', 'b'].map((path) =>
+      makePki({ leaf: naming([address('a')]), list: listFor(address(path)) }),
+    );
+    expect(await byServer({ ...(one as Pki), lists: `${one?.lists}${other?.lists}` })).toContain(
+      'is a partial list',
+    );
   });
 
   const many = Array.from({ length: 20_000 }, (_, at) => (0x100000 + at).toString(16));

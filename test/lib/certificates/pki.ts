@@ -87,7 +87,27 @@ export const extensions = {
   constraints: (permitted: readonly string[], excluded: readonly string[] = []) =>
     extension(oid('551d1e'), sequence(...subtrees(0xa0, permitted), ...subtrees(0xa1, excluded)), true),
   unknown: (critical: boolean) => extension(oids.unknown, hex('0500'), critical),
+  /** A list's issuing distribution point, with these of `scopeFields`. */
+  scope: (fields: readonly Buffer[], critical = true) =>
+    extension(oid('551d1c'), sequence(...fields), critical),
   onlyLeaves: extension(oid('551d1c'), sequence(hex('8101ff')), true),
+  delta: extension(oid('551d1b'), hex('020100'), false),
+  /** A certificate's distribution points, each as its fields. */
+  points: (...points: readonly Buffer[][]) =>
+    extension(oid('551d1f'), sequence(...points.map((fields) => sequence(...fields))), false),
+};
+
+export const scopeFields = {
+  address: (...paths: readonly string[]) =>
+    element(0xa0, element(0xa0, ...paths.map((path) => element(0x86, `https://ca.example.com/${path}`)))),
+  onlyLeaves: hex('8101ff'),
+  onlyAuthorities: hex('8201ff'),
+  onlyKeyCompromise: hex('83020640'),
+  indirect: hex('8401ff'),
+  onlyAttributes: hex('8501ff'),
+  /** In a certificate's distribution point. */
+  forKeyCompromise: hex('81020640'),
+  otherIssuer: element(0xa2, element(0xa4, nameOf('Other CA'))),
 };
 
 interface CertificateShape {

@@ -1,4 +1,6 @@
 /** What a server says about new policies, by its own revocation lists. */
+import 'reflect-metadata';
+import { Extension } from '@peculiar/x509';
 import { describe, expect, test } from 'vitest';
 import type { PolicyDocument } from '../../../src/protocol/scopes/index.ts';
 import { parseAuthorities } from '../../../src/store/gateway/identity/authorities.ts';
@@ -15,6 +17,7 @@ const author = {
   realm: 'puppet',
   issuer: parseAuthorities('puppet', authority.pem)[0]?.fingerprint ?? '',
   serial: '2a',
+  listAddresses: ['860161'],
 };
 
 const problemWith = (
@@ -56,6 +59,22 @@ describe('policies with a revocation list', () => {
       withList(authority.pem + '\n' + other.pem),
     );
     expect(problem).toContain('the certificates of "CN=Other CA" would be refused');
+  });
+
+  test.each([
+    ['a', undefined],
+    ['b', expect.stringContaining('is only for other certificates') as string],
+  ])('are refused unless their author names the address %s of the list', async (address, problem) => {
+    const point = Buffer.concat([Buffer.from('3007a005a0038601', 'hex'), Buffer.from(address)]);
+    const extensions = [new Extension('2.5.29.28', true, point)];
+    expect(await problemWith(await makeRevocationList(authority, { extensions }))).toEqual(problem);
+  });
+
+  test('need no valid list from an expired authority', async () => {
+    const old = await makeAuthority('CN=Old CA', undefined, { notAfter: -1 });
+    const lists = [makeRevocationList(authority), makeRevocationList(old, { from: -3, until: -2 })];
+    const text = (await Promise.all(lists)).join('');
+    expect(await problemWith(text, withList(authority.pem + old.pem))).toBeUndefined();
   });
 
   test('can still be changed while the list that is in force is broken', async () => {

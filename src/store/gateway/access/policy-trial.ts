@@ -10,7 +10,7 @@ import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
 import type { PolicyTrial } from '../../server/index.ts';
 import { parseAuthorities } from '../identity/authorities.ts';
 import type { PinnedAuthority } from '../identity/authorities.ts';
-import { checkRealms } from '../identity/identity.ts';
+import { checkRealms, type Identity } from '../identity/identity.ts';
 import { revocationListLookup, readRevocationLists, revokedText } from '../identity/revocation-lists.ts';
 import type { RevocationLists } from '../identity/revocation-lists.ts';
 import type { FileReader } from '../watched-files.ts';
@@ -25,8 +25,15 @@ interface ThisServer {
 const unusableListProblem = (realm: string, why: string): string =>
   `no certificate of the realm ${realm} would be accepted (${why}): correct realms.${realm}.tls.crl, or put a valid list at that path on every server`;
 
-/** A problem if the lists revoke the author's certificate, or a CA in its chain. */
-const revokedAuthorProblem = (
+/** Undefined for a client without a certificate. */
+export const trialAuthorOf = ({ proof: { certificate } }: Identity): PolicyTrial['author'] => {
+  if (certificate === undefined) return undefined;
+  const { realm, issuer, serial, listAddresses = [] } = certificate;
+  return { realm, issuer, serial, listAddresses };
+};
+
+/** A problem if the lists revoke or do not cover the author's certificate, or a CA in its chain. */
+const refusedAuthorProblem = (
   author: NonNullable<PolicyTrial['author']>,
   authorities: readonly PinnedAuthority[],
   lists: RevocationLists,
@@ -35,11 +42,15 @@ const revokedAuthorProblem = (
   const chain = authorities.find(({ fingerprint }) => fingerprint === author.issuer)?.path;
   if (chain === undefined) return undefined;
   // Unbounded dates, because only revocation is checked here.
-  const certificate = { serial: author.serial, fromMs: -Infinity, untilMs: Infinity };
+  const { serial, listAddresses } = author;
+  const certificate = { serial, listAddresses, fromMs: -Infinity, untilMs: Infinity };
   const problems = pathProblems(certificate, chain, wallMs, revocationListLookup(lists));
   const revoked = problems.find((problem) => problem.kind === 'revoked');
-  if (revoked === undefined) return undefined;
-  return `your own certificate would be refused (${revokedText(revoked)}): apply the policies with another certificate, or use force`;
+  const isOutOfScope = listAddresses !== undefined && problems.some(({ kind }) => kind === 'out_of_scope');
+  if (revoked === undefined && !isOutOfScope) return undefined;
+  const why =
+    revoked === undefined ? 'a revocation list is only for other certificates' : revokedText(revoked);
+  return `your own certificate would be refused (${why}): apply the policies with another certificate, or use force`;
 };
 
 /** Why the policies would lock out a realm or their author on this server, or undefined if they would not. The promise never rejects. */
@@ -76,12 +87,14 @@ export const policyTrialProblem = async (
       return unusableListProblem(name, errorMessage(error));
     }
 
-    const authorityWithoutList = authorities.find(({ fingerprint }) => !lists.has(fingerprint));
+    const authorityWithoutList = authorities.find(
+      ({ fingerprint, untilMs }) => untilMs > wallMs && !lists.has(fingerprint),
+    );
     if (authorityWithoutList !== undefined)
       return `the certificates of ${JSON.stringify(authorityWithoutList.certificate.subject)} would be refused, because ${tls.crl} has no list from that CA: add its list, or remove the CA from the realm ${name}`;
 
     if (author?.realm === name) {
-      const problem = revokedAuthorProblem(author, authorities, lists, wallMs);
+      const problem = refusedAuthorProblem(author, authorities, lists, wallMs);
       if (problem !== undefined) return problem;
     }
   }

@@ -7,6 +7,7 @@ import {
   dnsNamesIn,
   extensionText,
   hasNameConstraints,
+  listAddressesIn,
   serialOf,
 } from '../../../lib/certificates/index.ts';
 import type { CertificateExtension } from '../../../lib/certificates/index.ts';
@@ -23,6 +24,8 @@ export interface CertificateFacts {
   /** Milliseconds since 1970. */
   readonly issuedAtMs: number;
   readonly expiresAtMs: number;
+  /** The addresses of its revocation lists, as `listAddressesIn` returns them. Absent if it names none. */
+  readonly listAddresses?: readonly string[];
   /** By OID. Only extensions whose value is a single short text. */
   readonly extensions: ReadonlyMap<string, string>;
 }
@@ -60,12 +63,14 @@ const readOrThrow = (leaf: X509Certificate, identity: TlsIdentity): CertificateV
     if (text !== undefined && Buffer.byteLength(text) <= textBytesMax)
       extensionValues.set(extension.oid, text);
   }
+  const listAddresses = listAddressesIn(extensions);
   const facts: CertificateFacts = {
     name: name.name,
     namedBy: identity,
     serial: serialOf(leaf),
     issuedAtMs: Date.parse(leaf.validFrom),
     expiresAtMs: Date.parse(leaf.validTo),
+    ...(listAddresses.length > 0 && { listAddresses }),
     extensions: extensionValues,
   };
   return { ok: true, facts };

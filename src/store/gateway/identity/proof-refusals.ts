@@ -13,7 +13,7 @@ import type { ProvenToken } from './tokens.ts';
 import { refused } from './verdicts.ts';
 import type { Proof, ProvenCertificate, RefusedIdentity } from './verdicts.ts';
 
-/** Whether an expired revocation list (CRL) is a reason to refuse (`fresh`), or is still used (`any_age`). */
+/** Whether a revocation list (CRL) that has expired or is for other certificates is a reason to refuse (`fresh`), or is still used (`any_age`). */
 export type CrlFreshness = 'fresh' | 'any_age';
 
 /** The first reason to refuse. If the proof has both a certificate and a token, `realm` is the certificate's. */
@@ -51,9 +51,14 @@ const certificateRefusal = (
     const text = `the realm now takes names from a different certificate field (${realm.document.tls?.identity}): reconnect`;
     return refused(text, closeCodes.authenticationExpired);
   }
-  const { serial, issuedAtMs: fromMs, expiresAtMs: untilMs } = certificate;
+  const { serial, issuedAtMs: fromMs, expiresAtMs: untilMs, listAddresses } = certificate;
   const lookUpList = revocationListLookup(realm.revocationLists);
-  const chainProblems = pathProblems({ serial, fromMs, untilMs }, issuer.path, wallMs, lookUpList);
+  const chainProblems = pathProblems(
+    { serial, fromMs, untilMs, listAddresses },
+    issuer.path,
+    wallMs,
+    lookUpList,
+  );
   const refusals = chainProblems.flatMap(
     (problem) => pathRefusal(problem, certificate, realm, crlFreshness) ?? [],
   );
@@ -94,6 +99,13 @@ const pathRefusal = (
       return revocationLists === undefined
         ? revocationUnknown("the realm's revocation list cannot be used", "see the server's log")
         : revocationUnknown(`there is no list from ${caName()}`);
+    case 'out_of_scope':
+      return crlFreshness === 'fresh'
+        ? revocationUnknown(
+            `the list from ${caName()} is for other certificates`,
+            "use the CA's complete list",
+          )
+        : undefined;
     case 'list_expired':
       return crlFreshness === 'fresh'
         ? revocationUnknown(`the list from ${caName()} expired at ${timeText(problem.untilMs)}`)

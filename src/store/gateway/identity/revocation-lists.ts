@@ -1,6 +1,12 @@
 /** The certificate revocation lists of one realm, and what a server demands of them. */
 import { setImmediate } from 'node:timers/promises';
-import { readPemText, revocationListsIn, allowedClockSkewMs } from '../../../lib/certificates/index.ts';
+import { isDeepStrictEqual } from 'node:util';
+import {
+  listScopeOf,
+  readPemText,
+  revocationListsIn,
+  allowedClockSkewMs,
+} from '../../../lib/certificates/index.ts';
 import type {
   Authority,
   PathProblem,
@@ -32,10 +38,6 @@ const charactersMax = 4 * 1024 * 1024;
 /** A few milliseconds of work, after which the server gets to answer requests. */
 const serialsPerSlice = 4096;
 
-/** These two extensions are harmless. Any other critical one may mean that the list has only some of the CA's revocations. */
-const crlNumberOid = '2.5.29.20';
-const authorityKeyIdentifierOid = '2.5.29.35';
-
 const isNewerThan = (fromMs: number, other: VerifiedList | undefined): boolean =>
   fromMs > (other?.fromMs ?? -Infinity);
 
@@ -61,23 +63,26 @@ export const readRevocationLists = async ({
       new Error(`${source}: the list from ${JSON.stringify(list.issuer)} ${problem}`);
     const signer = possibleSigners.find(({ certificate }) => list.isSignedBy(certificate) === true);
     if (signer === undefined) throw unusable("was not signed by the realm's CA of that name");
-    const unsupported = list.extensions.find(
-      ({ oid, critical }) => critical && oid !== crlNumberOid && oid !== authorityKeyIdentifierOid,
-    );
-    if (unsupported !== undefined)
-      throw unusable(`is a partial list (critical extension ${unsupported.oid})`);
     const { fromMs, untilMs } = list;
+    // An expired CA publishes no new list, and its certificates are refused anyway. Its last list must not lock out the other CAs.
+    if (signer.untilMs <= wallMs && (untilMs ?? 0) <= wallMs) continue;
+    const scope = listScopeOf(list.extensions);
+    if ('problem' in scope) throw unusable(`is a partial list (${scope.problem})`);
+    const other = lists.get(signer.fingerprint);
+    if (other !== undefined && !isDeepStrictEqual(other.scope, scope))
+      throw unusable('is a partial list (the file has another one of that CA, for other certificates)');
     if (untilMs === undefined) throw unusable('has no next update date');
     if (fromMs > wallMs + allowedClockSkewMs)
       throw unusable(`is dated ${new Date(fromMs).toISOString()}, in the future: check the clocks`);
     if (untilMs <= wallMs) throw unusable(`expired at ${new Date(untilMs).toISOString()}`);
     // Keep the newest list of each CA.
-    if (isNewerThan(fromMs, lists.get(signer.fingerprint)))
+    if (isNewerThan(fromMs, other))
       lists.set(signer.fingerprint, {
         name: list.issuerCommonName ?? list.issuer,
         serials: await serialsOf(list, source),
         fromMs,
         untilMs,
+        scope,
       });
   }
   if (lists.size === 0) throw new Error(`${source} has no list from any of the realm's CAs`);
