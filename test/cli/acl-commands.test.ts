@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
-import type { AccessState } from '../../src/protocol/index.ts';
+import type { AccessState, Future } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { canonicalJson, type PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { issue, makeCa } from '../support/certificates.ts';
@@ -242,7 +242,7 @@ describe('acl revoke and restore', () => {
     const batch = () => Promise.resolve({ revision: 9, results: [] });
     const deleted = async (...args: string[]): Promise<unknown[]> => {
       const { calls } = await runCommand(['acl', 'revoke', ...args], {
-        client: { revoke: changed, list, batch },
+        client: { revoke: changed, list, batch, ...access(none) },
       });
       return calls.filter(([method]) => method === 'batch').map(([, operations]) => operations);
     };
@@ -251,7 +251,7 @@ describe('acl revoke and restore', () => {
     ];
     expect(await deleted('agents:web2')).toEqual([deletion('web2', 2)]);
     const serial = new X509Certificate(certificates[0]?.cert ?? '').serialNumber;
-    expect(await deleted('agents', '--serial', serial)).toEqual([deletion('web1', 1)]);
+    expect(await deleted('agents', '--serial', `0x${serial}`)).toEqual([deletion('web1', 1)]);
     expect(await deleted('agents', '--issued-before', '2100-01-01T00:00:00Z')).toHaveLength(2);
     expect(await deleted('agents', '--issued-before', '2020-01-01T00:00:00Z')).toEqual([]);
     expect(await deleted('ci', '--token', 'id-1')).toEqual([]);
@@ -273,9 +273,9 @@ describe('acl revoke and restore', () => {
     ],
   ])('of %j', async (args, revocation) => {
     const revoked = await runCommand(['acl', 'revoke', ...args], {
-      client: { revoke: changed, list: noCertificates },
+      client: { revoke: changed, list: noCertificates, ...access(none) },
     });
-    expect(revoked.calls[0]).toEqual(['revoke', revocation, { timeoutMs: 30_000 }]);
+    expect(revoked.calls).toContainEqual(['revoke', revocation, { timeoutMs: 30_000 }]);
     expect(revoked.stdout).toMatch(/is revoked \(revision 15\)\n$/);
     const restored = await runCommand(['acl', 'restore', ...args], { client: { restore: changed } });
     expect(restored.calls[0]).toEqual(['restore', revocation, { timeoutMs: 30_000 }]);
@@ -285,6 +285,11 @@ describe('acl revoke and restore', () => {
     [['agents']],
     [['agents:web1', '--serial', 'ab']],
     [['agents', '--serial', 'xyz']],
+    [['agents', '--serial', '4096']],
+    [['agents', '--serial', 'ab', '--serial', 'cd']],
+    [['ci', '--token', 'a', '--token', 'b']],
+    [['agents:web1', 'agents:web2']],
+    [['agents', '--issued-before', '2026-02-30T03:04:05Z']],
     [['agents', '--serial', 'ab', '--token', 'x']],
     [['agents', '--issued-before', 'yesterday']],
     [['agents', '--issued-before', '5']],
@@ -298,30 +303,76 @@ describe('acl revoke and restore', () => {
   test('now means the beginning of this second, and a time in the future gives a warning', async () => {
     const revoke = (instant: string) =>
       runCommand(['acl', 'revoke', 'agents:web1', '--issued-before', instant], {
-        client: { revoke: changed, list: noCertificates },
+        client: { revoke: changed, list: noCertificates, ...access(none) },
       });
     const revocation = { kind: 'issued_before', realm: 'agents', name: 'web1', atMs: nowMs };
     const now = await revoke('now');
-    expect(now.calls[0]).toEqual(['revoke', revocation, { timeoutMs: 30_000 }]);
+    expect(now.calls).toContainEqual(['revoke', revocation, { timeoutMs: 30_000 }]);
     expect(now).toMatchObject({ code: 0, stderr: '' });
     const coming = await revoke('2026-01-02T03:04:05.001Z');
-    expect(coming.calls[0]).toEqual(['revoke', { ...revocation, atMs: nowMs + 1 }, { timeoutMs: 30_000 }]);
+    expect(coming.calls).toContainEqual([
+      'revoke',
+      { ...revocation, atMs: nowMs + 1 },
+      { timeoutMs: 30_000 },
+    ]);
     expect(coming).toMatchObject({ code: 0, stderr: expect.stringContaining('is in the future') });
   });
 
-  test('says so if the node is of another realm, and so is not revoked', async () => {
-    const futures = [future('nodes/web1/relay/certificate', { producer: 'puppet:web1' })];
-    const client = { revoke: changed, list: () => Promise.resolve({ futures, next: undefined }) };
-    expect(await runCommand(['acl', 'revoke', 'agents:web1'], { client })).toMatchObject({
-      code: 0,
-      stderr:
-        'futurestore: the node web1 is known as puppet:web1, which this does not revoke: to revoke that node, specify its realm\n',
+  const listing = (futures: readonly Future[]) => (pattern: string) =>
+    Promise.resolve({
+      futures: futures.filter(({ key }) => key.startsWith(pattern.slice(0, pattern.indexOf('*')))),
+      next: undefined,
     });
+
+  test.each([
+    ['agents:web1.example.com', 'puppet:web1.example.com'],
+    ['puppet:web1', 'puppet:web1.example.com'],
+    ['puppet:WEB1.example.com', 'puppet:web1.example.com'],
+    ['puppet:alice', 'agents:alice'],
+    ['agents --serial SERIAL', 'puppet:web1.example.com'],
+    ['puppet:web1.example.com', undefined],
+    ['puppet:web1.example.org', undefined],
+    ['puppet:web10', undefined],
+    ['agents:alice', undefined],
+    ['puppet --serial SERIAL', undefined],
+  ])('%s may mean %s', async (line, other) => {
+    const { cert } = await issue(await makeCa('puppet'), { cn: 'web1.example.com' });
+    const published = { value: Buffer.from(cert), producer: 'puppet:web1.example.com' };
+    const bindings = [{ realm: 'agents', principal: 'alice', policies: ['agent'] }];
+    const client = {
+      revoke: changed,
+      batch: () => Promise.resolve({ revision: 9, results: [] }),
+      list: listing([future('nodes/web1.example.com/relay/certificate', published)]),
+      ...access({ ...none, fileDocument: Buffer.from(canonicalJson({ ...document, bindings })) }),
+    };
+    const command = [
+      'acl',
+      'revoke',
+      ...line.replace('SERIAL', `0x${new X509Certificate(cert).serialNumber}`).split(' '),
+    ];
+    const { code, stderr, calls } = await runCommand(command, { client });
+    expect([code, calls.some(([method]) => method === 'revoke')]).toEqual(
+      other === undefined ? [0, true] : [2, false],
+    );
+    expect(stderr).toContain(other ?? '');
+    expect(await runCommand([...command, '--force'], { client })).toMatchObject({ code: 0 });
+  });
+
+  test('names the schedules that the credential may have added', async () => {
+    const schedules = ['agents:ann', 'agents:bob', 'ci:ann'].map((producer, at) =>
+      future(`schedules/s${at}`, { producer }),
+    );
+    const client = { revoke: changed, list: listing(schedules), ...access(none) };
+    const said = async (...args: string[]): Promise<string> =>
+      (await runCommand(['acl', 'revoke', ...args], { client })).stderr;
+    expect(await said('agents:ann')).toContain('these schedules stop: s0 (agents:ann). Take');
+    expect(await said('agents', '--serial', 'ab')).toContain(': s0 (agents:ann), s1 (agents:bob). Take');
+    expect(await said('agents:eve')).toBe('');
   });
 
   test('says what was so already', async () => {
     const unchanged = () => Promise.resolve({ revision: 15, unchanged: true });
-    const client = { revoke: unchanged, restore: unchanged, list: noCertificates };
+    const client = { revoke: unchanged, restore: unchanged, list: noCertificates, ...access(none) };
     const said = async (verb: string): Promise<string> =>
       (await runCommand(['acl', verb, 'agents:web1'], { client })).stdout;
     expect(await said('revoke')).toBe('agents:web1 was already revoked\n');

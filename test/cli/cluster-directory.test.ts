@@ -282,7 +282,7 @@ describe('cert', () => {
       },
     };
     const before = await issueAt(nowMs - 1000);
-    await runCommand(['acl', 'revoke', 'agents:late', '--issued-before', 'now'], { client });
+    await runCommand(['acl', 'revoke', 'agents:late', '--issued-before', 'now', '--force'], { client });
     const revocations = new Revocations(revoked as Revocation[]);
     expect(revocations.find(before)).toBeDefined();
     // Even in the same second, since certificates name only whole seconds.

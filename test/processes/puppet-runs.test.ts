@@ -302,7 +302,7 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     const { code, output } = await waiting.ended;
     expect(code, output).toBe(4);
     for (const resource of ['awaited]', 'Futurestore_wait[gate]'])
-      expect(errorOf(output, resource), resource).toContain('was revoked: request a new certificate');
+      expect(errorOf(output, resource), resource).toContain('must run futurestore acl restore');
     const published = await agents.apply('c', "futurestore_value { 'nodes/c/out/later': value => 'x' }")
       .ended;
     expect(published.output).toContain('published (queued: the servers refuse this relay');

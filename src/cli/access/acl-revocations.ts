@@ -1,13 +1,14 @@
 /** The commands acl revoke, acl revocations and acl restore. */
-import type { Command } from 'commander';
+import { InvalidArgumentError, type Command } from 'commander';
 import type { Revocation } from '../../protocol/index.ts';
-import { parsePrincipal, parseSerial } from '../../protocol/scopes/index.ts';
+import { parsePrincipal, readSerial, serialText } from '../../protocol/scopes/index.ts';
 import type { Principal } from '../../protocol/scopes/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import { clientCommand, timeoutOf, withClient, writeJson } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
+import { otherReadings, schedulesAtStake } from './revocation-targets.ts';
 import { deleteRevokedCertificates } from './revoked-certificates.ts';
 
 interface RevocationOptions extends ClientOptions {
@@ -18,14 +19,19 @@ interface RevocationOptions extends ClientOptions {
 
 interface RevokeOptions extends RevocationOptions {
   readonly until?: string;
+  readonly force?: true;
 }
+
+const namesShownMax = 5;
 
 /** Such as 2026-11-22T18:00:00Z or 2026-11-22T19:00+01:00. `Date.parse` alone would accept '5', and read a time without a zone as local. */
 const instantPattern = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 
 const instantOf = (name: string, text: string): number => {
   const ms = instantPattern.test(text) ? Date.parse(text) : Number.NaN;
-  if (Number.isSafeInteger(ms) && ms > 0) return ms;
+  // `Date.parse` reads 30 February as a day in March.
+  const day = text.slice(0, 10);
+  if (Number.isSafeInteger(ms) && ms > 0 && new Date(day).toISOString().startsWith(day)) return ms;
   throw new UsageError(
     `${name} ${JSON.stringify(text)} is not a time: use a format like 2026-11-22T18:00:00Z`,
   );
@@ -57,17 +63,20 @@ const revocationOf = async (who: string, options: RevocationOptions, nowMs: numb
   if (principal !== undefined)
     throw new UsageError(`${who} is a principal: with --serial or --token, specify only the realm`);
   if (token !== undefined) return { kind: 'token', realm: who, tokenId: token };
-  const parsed = parseSerial(serial ?? '');
-  if (parsed === undefined)
-    throw new UsageError(`--serial ${JSON.stringify(serial)} is not a serial number: use hexadecimal digits`);
-  return { kind: 'certificate', realm: who, serial: parsed };
+  const read = readSerial(serial ?? '');
+  if ('problem' in read) throw new UsageError(`--serial ${JSON.stringify(serial)} ${read.problem}`);
+  return { kind: 'certificate', realm: who, serial: read.serial };
 };
+
+/** The client refuses a serial number that could be decimal. */
+const withSerialText = (revocation: Revocation): Revocation =>
+  revocation.kind === 'certificate' ? { ...revocation, serial: serialText(revocation.serial) } : revocation;
 
 const describeRevocation = (revocation: Revocation): string => {
   const { realm } = revocation;
   switch (revocation.kind) {
     case 'certificate':
-      return `certificate ${revocation.serial} of ${realm}`;
+      return `certificate ${serialText(revocation.serial)} of ${realm}`;
     case 'principal':
       return `${realm}:${revocation.name}`;
     case 'token':
@@ -113,19 +122,37 @@ const warnOfFutureTime = (environment: CommandEnvironment, revocation: Revocatio
   );
 };
 
-/** Warns if a node matches the revocation except for its realm. The servers accept any realm, so a wrong one would look like a success. */
-const warnOfOtherRealm = (
-  environment: CommandEnvironment,
+/** Throws if the cluster does not know the revoked credential, but knows a principal that the user may mean. */
+const checkHasOneReading = async (
+  client: CommandClient,
   revocation: Revocation,
-  matchesInOtherRealms: readonly Principal[],
-): void => {
-  const [node] = matchesInOtherRealms;
-  const isOfWholeRealm = revocation.kind === 'issued_before' && revocation.name === undefined;
-  if (node === undefined || isOfWholeRealm) return;
-  const name = escapeForTerminal(node.name);
+  timeoutMs: number,
+): Promise<void> => {
+  const others = await otherReadings(client, revocation, timeoutMs);
+  if (others.length === 0) return;
+  const shown = others.slice(0, namesShownMax).join(', ');
+  const found =
+    revocation.kind === 'certificate'
+      ? `the certificate with this serial number belongs to ${shown}: specify that realm`
+      : `the cluster does not know this principal, but knows ${shown}: specify the exact realm and name`;
+  throw new UsageError(`nothing was revoked, because ${found}, or add --force if you mean another one`);
+};
+
+const nameSchedules = async (
+  environment: CommandEnvironment,
+  client: CommandClient,
+  revocation: Revocation,
+  timeoutMs: number,
+): Promise<void> => {
+  const schedules = await schedulesAtStake(client, revocation, timeoutMs);
+  if (schedules.length === 0) return;
+  const names = escapeForTerminal(schedules.join(', '));
+  const effect =
+    revocation.kind === 'principal'
+      ? `these schedules stop: ${names}`
+      : `each of these schedules stops if a revoked credential added it, unless that was before Futurestore 0.6: ${names}`;
   environment.stderr.write(
-    `futurestore: the node ${name} is known as ${escapeForTerminal(node.realm)}:${name}, which this does not revoke: ` +
-      'to revoke that node, specify its realm\n',
+    `futurestore: ${effect}. Take one over with futurestore schedule add --replace, or remove it with futurestore schedule remove\n`,
   );
 };
 
@@ -142,9 +169,10 @@ const revoke = async (
     revocation,
     options,
     async (client, timeoutMs) => {
-      const answer = await client.revoke(revocation, { ...until, timeoutMs });
-      const matchesInOtherRealms = await deleteRevokedCertificates(client, revocation, timeoutMs);
-      warnOfOtherRealm(environment, revocation, matchesInOtherRealms);
+      if (options.force !== true) await checkHasOneReading(client, revocation, timeoutMs);
+      const answer = await client.revoke(withSerialText(revocation), { ...until, timeoutMs });
+      await deleteRevokedCertificates(client, revocation, timeoutMs);
+      await nameSchedules(environment, client, revocation, timeoutMs);
       return answer;
     },
     { changed: 'is revoked', unchanged: 'was already revoked' },
@@ -186,14 +214,25 @@ const listRevocations = async (environment: CommandEnvironment, options: ClientO
   });
 };
 
+/** Commander would keep only the last value, and the first credential would stay valid. */
+const onlyOnce = (value: string, before: string | undefined): string => {
+  if (before === undefined) return value;
+  throw new InvalidArgumentError('The option is given twice: run one command for each credential.');
+};
+
 const withCredentialOptions = (command: Command): Command =>
   command
     .argument('<who>', 'realm:name; with one of the options, the realm alone also works')
-    .option('--serial <hex>', 'the certificate with this serial number')
-    .option('--token <id>', 'the token with this id (jti)')
+    .option(
+      '--serial <hex>',
+      'the certificate with this serial number; write 0x before one without letters',
+      onlyOnce,
+    )
+    .option('--token <id>', 'the token with this id (jti)', onlyOnce)
     .option(
       '--issued-before <instant>',
       "everything issued before this time (or 'now'), to the principal or to the whole realm",
+      onlyOnce,
     );
 
 const backdatingHelp = `
@@ -205,6 +244,7 @@ export const addRevocationCommands = (acl: Command, environment: CommandEnvironm
   withCredentialOptions(clientCommand(acl, 'revoke'))
     .description('revoke a credential: close its connections and refuse new ones')
     .option('--until <instant>', 'drop the revocation at this time, such as when the credential expires')
+    .option('--force', 'revoke it although the cluster knows only a similar name, or one in another realm')
     .addHelpText('after', backdatingHelp)
     .action((who: string, options: RevokeOptions) => revoke(environment, who, options));
   clientCommand(acl, 'revocations')

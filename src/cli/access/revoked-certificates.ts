@@ -4,31 +4,24 @@ import { listAll } from '../../orchestration/operations/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import type { Revocation } from '../../protocol/index.ts';
 import { certificateKey } from '../../protocol/keys/index.ts';
-import type { Principal } from '../../protocol/scopes/index.ts';
 import type { FuturesClient } from '../command/environment.ts';
 
 /**
  * Deletes the certificates that the revocation applies to. This is best effort, because the revocation is already in force: a certificate
  * stays if the user may not delete it, or if it has just been replaced.
- *
- * Returns the nodes whose certificate matches but belongs to another realm, so that the caller can warn about them. These are not deleted.
  */
 export const deleteRevokedCertificates = async (
   client: FuturesClient,
   revocation: Revocation,
   timeoutMs: number,
-): Promise<readonly Principal[]> => {
-  if (revocation.kind === 'token') return [];
-  const nodesInOtherRealms: Principal[] = [];
+): Promise<void> => {
+  if (revocation.kind === 'token') return;
   const pattern = certificateKey(revocation.kind === 'principal' ? revocation.name : '*');
   for (const future of await listAll(client, pattern, { timeoutMs, values: true })) {
     // `isRevokedBy` does not compare realms.
     if (!isRevokedBy(future, revocation)) continue;
     const node = publisherOf(future);
-    if (node !== undefined && node.realm !== revocation.realm) {
-      nodesInOtherRealms.push(node);
-      continue;
-    }
+    if (node !== undefined && node.realm !== revocation.realm) continue;
     const preconditions = { ifRevision: future.revision };
     try {
       await client.batch([{ kind: 'delete', key: future.key, preconditions }], { timeoutMs });
@@ -38,5 +31,4 @@ export const deleteRevokedCertificates = async (
       if (!isExpected) throw error;
     }
   }
-  return nodesInOtherRealms;
 };

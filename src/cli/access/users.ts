@@ -98,13 +98,15 @@ interface RoleChange {
   readonly name: string;
   /** Undefined removes the user's role. */
   readonly role: Role | undefined;
+  /** Called once the change is known to be valid. */
+  readonly beforeChange?: (user: Principal) => Promise<void>;
   readonly timeoutMs: number;
 }
 
 /** Changes the cluster's policies, and then the directory's policy.yaml, so that applying that file later does not undo the change. */
 const changeRole = async (
   environment: CommandEnvironment,
-  { client, directory, name, role, timeoutMs }: RoleChange,
+  { client, directory, name, role, timeoutMs, beforeChange }: RoleChange,
 ): Promise<Principal> => {
   const file = join(directory, 'policy.yaml');
   const state = await client.access({ timeoutMs });
@@ -126,6 +128,7 @@ const changeRole = async (
     user.realm in filePolicies.realms
       ? fileWithRole(readText(file, 'the policy'), filePolicies, user, role)
       : undefined;
+  await beforeChange?.(user);
   await client.applyPolicies(Buffer.from(canonicalJson(withRole(activePolicies, user, role))), {
     ifRevision: state.revision,
     timeoutMs,
@@ -244,15 +247,19 @@ export const removeUser = async (
         `run futurestore acl revoke puppet:${name}`,
     );
   await withClient(environment, { ...options, profile: site.profile }, async (client) => {
+    let revision = 0;
     const user = await changeRole(environment, {
       client,
       directory: site.directory,
       name,
       role: undefined,
       timeoutMs,
+      // Without a revocation, the certificate would keep the permissions that are bound to the whole realm. It comes first, because the
+      // servers may refuse it for a name that no binding has.
+      beforeChange: async (principal) => {
+        ({ revision } = await client.revoke({ kind: 'principal', ...principal }, { timeoutMs }));
+      },
     });
-    // Without a revocation, the certificate would keep the permissions that are bound to the whole realm.
-    const { revision } = await client.revoke({ kind: 'principal', ...user }, { timeoutMs });
     if (options.json === true) await writeJson(environment, { name, revision });
     else
       environment.stdout.write(`removed ${name} and revoked ${user.realm}:${name} (revision ${revision})\n`);

@@ -4,7 +4,7 @@ import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { createLoginLink, newConsoleKey, startConsole, withConsole } from '../../console/index.ts';
 import { formatHostAndPort } from '../../protocol/index.ts';
-import { canonicalJson, type PolicyDocument } from '../../protocol/scopes/index.ts';
+import { canonicalJson, canonicalName, isSegment, type PolicyDocument } from '../../protocol/scopes/index.ts';
 import {
   clientCommand,
   durationOption,
@@ -107,7 +107,11 @@ const link = async (environment: CommandEnvironment, name: string, options: Link
     validMs: await durationOption('--valid-for', options.validFor),
   };
   await withClient(environment, options, async (client) => {
-    const url = await createLoginLink(client, { name: name.toLowerCase(), roles: options.role }, limits);
+    const url = await createLoginLink(
+      client,
+      { name: isSegment(name) ? canonicalName(name) : name, roles: options.role },
+      limits,
+    );
     if (options.json === true) await writeJson(environment, { link: url });
     else environment.stdout.write(`${escapeForTerminal(url)}\n`);
   });

@@ -14,6 +14,7 @@ import {
   retryAfterMsOfReason,
 } from '../../protocol/index.ts';
 import type { ErrorCode } from '../../protocol/index.ts';
+import { revokedNameText } from '../../protocol/scopes/index.ts';
 import type { LinkProblem } from './connection-state.ts';
 import type { SocketFailure } from '../base/index.ts';
 import { IdentityRefusedError, IdentityUnavailableError } from '../base/index.ts';
@@ -37,7 +38,10 @@ const fatalAdvice: ReadonlyMap<number, string> = new Map<number, string>([
     closeCodes.unauthenticated,
     "the server does not accept this client's identity: check the certificate's name and issuer",
   ],
-  [closeCodes.revoked, "this client's certificate or principal was revoked: request a new certificate"],
+  [
+    closeCodes.revoked,
+    'get a new certificate or token; if that is refused too, see futurestore acl revocations',
+  ],
   [closeCodes.replaced, 'another process took over as this principal: run only one'],
   [closeCodes.frameTooLarge, "a frame exceeded the server's size limit: send smaller writes"],
   [
@@ -45,6 +49,9 @@ const fatalAdvice: ReadonlyMap<number, string> = new Map<number, string>([
     "the server does not support this client's protocol version: upgrade the client or the server",
   ],
 ]);
+
+const revokedNameAdvice =
+  'a new certificate or token does not help: an administrator must run futurestore acl restore REALM:NAME';
 
 const passThroughAdvice =
   'let the proxy pass TCP through (nginx: "stream" instead of "http"), as the load balancer guide shows';
@@ -88,11 +95,15 @@ export function problemOfClose(
   }
   if (code === closeCodes.unauthenticated && reason.includes(missingCertificateTexts.atHello))
     return missingCertificate(`${endpoint} closed the connection (${String(code)})`, token);
-  const advice = fatalAdvice.get(code) ?? 'the server asked this client not to reconnect';
+  const isNameRevoked = code === closeCodes.revoked && reason === revokedNameText;
+  const advice = isNameRevoked
+    ? revokedNameAdvice
+    : (fatalAdvice.get(code) ?? 'the server asked this client not to reconnect');
   const errorCode = fatalCodes.get(code) ?? 'CONNECTION_CLOSED';
   const text = `${endpoint} closed the connection (${detail}): ${advice}`;
   const error =
     errorCode === 'UNAUTHENTICATED' ? new IdentityRefusedError(text) : new FuturestoreError(errorCode, text);
+  if (code === closeCodes.revoked) Object.assign(error, { hasAdvice: true });
   // A single server may refuse an identity by mistake, because of its clock or its policy file. So the others are still tried.
   return { verdict: code === closeCodes.unauthenticated ? 'refused' : 'fatal', error };
 }

@@ -69,7 +69,7 @@ const overdueStartMs = ({ schedule, state }: KnownSchedule, nowMs: number): numb
   return nowMs >= dueStart.untilMs ? dueStart.atMs : undefined;
 };
 
-/** Detects a missed start from the clock, because the servers cannot record one if the schedule's author may no longer write. */
+/** Detects a missed start from the clock, because servers before 0.6 record none if the schedule's author may no longer write. */
 const unrecordedMiss = (
   { clusterId, nowMs }: NotificationInputs,
   schedule: KnownSchedule,

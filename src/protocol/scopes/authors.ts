@@ -9,6 +9,7 @@
 import { canonicalJson } from './canonical-json.ts';
 import type { BindingDocument, PolicyDocument } from './document.ts';
 import { compilePolicies } from './policies.ts';
+import type { Credential } from './revocations.ts';
 import type { Policies, Principal, Scope } from './scope.ts';
 import { parseVariableSource, type VariableSource } from './variable-sources.ts';
 
@@ -26,11 +27,14 @@ export interface Author {
     /** The claims that are lists. Absent if they are unknown, because an older server accepted the write. */
     readonly lists?: Readonly<Record<string, readonly string[]>>;
   };
+  /** What revocations are compared with. Absent unless `keepsCredential` holds for the write, or if a server before 0.6 accepted it. */
+  readonly credential?: Pick<Credential, 'certificate' | 'token'>;
 }
 
+const keysWithCredential: readonly RegExp[] = [/^plans\/[^/]+\/runs\/[^/]+$/, /^schedules\/[^/]+$/];
+
 const keysWithAuthor: readonly RegExp[] = [
-  /^plans\/[^/]+\/runs\/[^/]+$/,
-  /^schedules\/[^/]+$/,
+  ...keysWithCredential,
   // One person's answer to an approval. The author's roles decide whether the answer is valid.
   /^plans\/[^/]+\/runs\/[^/]+\/approvals\/[^/]+\/[^/]+\/[^/]+$/,
   // A published plan, and a request to start it.
@@ -47,6 +51,13 @@ export const keepsAuthor = (key: string): boolean => {
   for (const pattern of keysWithAuthor) if (pattern.test(key)) return true;
   return false;
 };
+
+/**
+ * Whether the author of this key's value includes the credential: for runs and schedules. Published plans and the settings of reruns serve
+ * other people and are rarely written again, so they must outlast the replacement of a certificate.
+ */
+export const keepsCredential = (key: string): boolean =>
+  keysWithCredential.some((pattern) => pattern.test(key));
 
 export const encodeAuthor = (author: Author): string => canonicalJson(author);
 

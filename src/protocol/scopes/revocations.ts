@@ -36,6 +36,40 @@ export function parseSerial(text: string): string | undefined {
   return digits.replace(/^0+(?=.)/, '');
 }
 
+const fingerprintDigits = 64;
+
+/** Like `parseSerial`, for what a user has written: refuses text with a second reading. `problem` completes "the serial number …". */
+export function readSerial(text: string): { readonly serial: string } | { readonly problem: string } {
+  const serial = parseSerial(text);
+  if (serial === undefined)
+    return { problem: 'is not valid: use hexadecimal digits, as openssl x509 -noout -serial prints them' };
+  if (text.includes(':') && !/^(0x)?\w\w(:\w\w)+$/i.test(text))
+    return { problem: 'has a byte without two digits: write every byte in full, as in 01:0a' };
+  if (/^0x/i.test(text)) return { serial };
+  if (text.replaceAll(':', '').length === fingerprintDigits)
+    return {
+      problem:
+        'has the length of a SHA-256 fingerprint: use what openssl x509 -noout -serial prints, with 0x before it',
+    };
+  // Puppet and step print serial numbers in decimal, and OpenSSL prints both forms.
+  if (/^\d+$/.test(text) && serial.length > 1)
+    return {
+      problem: `can be hexadecimal or decimal: write 0x${serial} for the first, or 0x${BigInt(text).toString(16)} for the second`,
+    };
+  return { serial };
+}
+
+/** A serial number from `parseSerial`, written so that `readSerial` accepts it. */
+export const serialText = (serial: string): string =>
+  'problem' in readSerial(serial) ? `0x${serial}` : serial;
+
+/** The reason with which a server closes a connection whose name is revoked. The client derives its advice from it. */
+export const revokedNameText = 'the name is revoked';
+
+/** The reason with which a server closes a connection because of this revocation. */
+export const revokedProblemOf = ({ kind }: Revocation): string =>
+  kind === 'principal' ? revokedNameText : 'the credential is revoked';
+
 /** Whether the certificate or the token was issued before `atMs`. */
 const issuedBefore = ({ certificate, token }: Credential, atMs: number): boolean =>
   (certificate !== undefined && certificate.issuedAtMs < atMs) ||

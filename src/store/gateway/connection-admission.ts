@@ -8,6 +8,7 @@ import { closeCodes } from '../../protocol/index.ts';
 import type { Scope } from '../../protocol/scopes/index.ts';
 import type { OpenedSession } from '../server/index.ts';
 import type { AccessInForce } from './access/access.ts';
+import { revokedProblemOf } from '../../protocol/scopes/index.ts';
 import { revokedByClockProblem, type RevocationChecks } from './access/revocation-checks.ts';
 import type { AgentConnection } from './connection/connection.ts';
 import { principalText } from './identity/identity.ts';
@@ -41,10 +42,10 @@ export class ConnectionAdmission {
   }
 
   #refuseRevoked(connection: AgentConnection, identity: Identity, isNew: boolean): void {
-    const isCertain = this.#currentAccess().certainRevocations.find(identity.credential) !== undefined;
+    const certain = this.#currentAccess().certainRevocations.find(identity.credential);
     const principal = principalText(identity);
-    if (isCertain && isNew) this.#revocationChecks.start(connection, principal);
-    else if (isCertain) connection.revoke();
+    if (certain && isNew) this.#revocationChecks.start(connection, principal, revokedProblemOf(certain));
+    else if (certain) connection.revoke(closeCodes.revoked, revokedProblemOf(certain));
     else if (!isNew) connection.revoke(closeCodes.unauthenticated, revokedByClockProblem);
     else connection.closeForIdentity(closeCodes.unauthenticated, revokedByClockProblem, principal);
   }

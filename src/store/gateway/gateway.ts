@@ -20,7 +20,7 @@ import type {
   LocalStatus,
 } from '../server/index.ts';
 import { closeCodes } from '../../protocol/index.ts';
-import type { RealmDocument } from '../../protocol/scopes/index.ts';
+import { revokedProblemOf, type RealmDocument, type Revocation } from '../../protocol/scopes/index.ts';
 import { accessAfter, accessOfFile } from './access/access.ts';
 import type { AccessInForce } from './access/access.ts';
 import {
@@ -69,8 +69,9 @@ const withStreamsAfterAccess = (events: readonly GatewayEvent[]): readonly Gatew
 };
 
 /** A server that catches up also applies revocations from before a connection began, which may have been lifted since. */
-const closeAsRevoked = (connection: AgentConnection, revokedAtMs: number): void => {
-  if (connection.acceptedAtMs <= revokedAtMs) connection.revoke();
+const closeAsRevoked = (connection: AgentConnection, revocation: Revocation, revokedAtMs: number): void => {
+  if (connection.acceptedAtMs <= revokedAtMs)
+    connection.revoke(closeCodes.revoked, revokedProblemOf(revocation));
   else connection.revoke(closeCodes.inDoubt, unconfirmedRevocationProblem);
 };
 
@@ -404,10 +405,13 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     for (const connection of this.#connections.values()) {
       const { identity } = connection;
       if (identity === undefined) continue;
-      if (revocations.find(identity.credential) === undefined) this.#rechecks.add(connection);
-      else if (certainRevocations.find(identity.credential) === undefined)
-        connection.revoke(closeCodes.unauthenticated, revokedByClockProblem);
-      else closeAsRevoked(connection, changedAtMs);
+      if (revocations.find(identity.credential) === undefined) {
+        this.#rechecks.add(connection);
+        continue;
+      }
+      const certain = certainRevocations.find(identity.credential);
+      if (certain === undefined) connection.revoke(closeCodes.unauthenticated, revokedByClockProblem);
+      else closeAsRevoked(connection, certain, changedAtMs);
     }
     this.#rechecks.start();
   }

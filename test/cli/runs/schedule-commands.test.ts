@@ -161,6 +161,15 @@ describe('the other commands', () => {
     ]);
   });
 
+  test('list says why the servers could not start a run that is due, without blaming them', async () => {
+    const cluster = await begun();
+    const leftOut = { atMs: Date.UTC(2026, 0, 2, 2), reason: 'its author may no longer start it' };
+    setState(cluster, { sinceMs: nowMs - 25 * 3600_000, isPaused: false, leftOut });
+    const { stdout } = await schedule(cluster, ['list']);
+    expect(stdout).toContain('Fri 2026-01-02 03:00 Europe/Berlin, but its author may no longer start it');
+    expect(stdout).not.toMatch(/no server|skipped/);
+  });
+
   test('list says what was left out, and what no server begins', async () => {
     const cluster = await begun();
     const missedMs = nowMs - 25 * 3600_000;

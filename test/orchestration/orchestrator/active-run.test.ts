@@ -64,6 +64,7 @@ beforeEach(() => {
     driver,
     store: {
       write: (_, operations) => suspend((answer) => writes.push({ operations, answer })),
+      startWork: (_, operations) => suspend((answer) => writes.push({ operations, answer })),
       writeAsServer: () => expect.unreachable('the server wrote'),
       get: (key) => expect.unreachable(`${key} was read`),
     },

@@ -149,6 +149,21 @@ describe('a run', () => {
     expect(cluster.resultOf()?.cause).toContain('agents:ann may not resolve');
   });
 
+  test('fails before its next order when the certificate that started it is revoked', async () => {
+    cluster = await PlanCluster.begin();
+    cluster.nodes.behave = () => 'works';
+    await cluster.start(run, 'r1', await cluster.certifiedOperator('ann', 'a1'));
+    await cluster.until('the first order is given', () => cluster.nodes.orders.length === 1);
+    await revoke({ kind: 'certificate', realm: 'agents', serial: 'a1' });
+    cluster.nodes.behave = () => ({ outcome: 'changed', runs: [] });
+    await cluster.end();
+    expect(cluster.resultOf()).toMatchObject({
+      outcome: 'failed',
+      cause: expect.stringContaining('the credential of agents:ann is revoked') as string,
+    });
+    expect(cluster.nodes.orders).toHaveLength(1);
+  });
+
   test.each([
     ['is revoked', () => revoke({ kind: 'principal', realm: 'agents', name: 'ann' })],
     [

@@ -25,7 +25,7 @@ import {
   type TaskDescription,
 } from '../../../src/orchestration/plans/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
-import { canonicalJson, type PolicyDocument } from '../../../src/protocol/scopes/index.ts';
+import { canonicalJson, type PolicyDocument, type Revocation } from '../../../src/protocol/scopes/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { openPolicies, PlanCluster, teamPolicies, textOf } from './support/plan-cluster.ts';
 
@@ -277,6 +277,58 @@ describe('a schedule', () => {
     await pass(4);
     expect(runs()).toEqual([]);
     expect(cluster.logged).toEqual([expect.stringContaining('agents:bob')]);
+    expect((await stateOf('often'))?.leftOut?.reason).toMatch(
+      /^its author may no longer start it \(agents:bob may not .*schedule add --replace$/,
+    );
+  });
+
+  const changeRevocation = async (
+    kind: 'acl_revoke' | 'acl_restore',
+    revocation: Revocation,
+  ): Promise<void> => {
+    const { servers, agent } = cluster;
+    const asked = agent.send({ kind, by: agent.subject, revocation });
+    expect(await servers.answer(agent, asked)).toMatchObject({ kind: 'access_changed' });
+  };
+
+  test.each<Revocation>([
+    { kind: 'certificate', realm: 'agents', serial: 'a1' },
+    { kind: 'issued_before', realm: 'agents', name: 'ann', atMs: 2000 },
+    { kind: 'principal', realm: 'agents', name: 'ann' },
+  ])('stops after a revocation by $kind and says why, until it is taken over', async (revocation) => {
+    await begin();
+    await addNodes('web1');
+    await schedule('often', {}, await cluster.certifiedOperator('ann', 'a1'));
+    await changeRevocation('acl_revoke', { kind: 'certificate', realm: 'agents', serial: 'a2' });
+    await pass(1.2);
+    expect(runs().map(resultOf)).toMatchObject([{ outcome: 'ok' }]);
+    await changeRevocation('acl_revoke', revocation);
+    await cluster.lose(1000);
+    await pass(2);
+    expect(runs()).toHaveLength(1);
+    expect((await stateOf('often'))?.leftOut?.reason).toContain('the credential of agents:ann is revoked');
+    await schedule('often', { windowMs: minuteMs }, await cluster.certifiedOperator('bob', 'b1'));
+    await pass(2.2);
+    expect(runs().at(-1)).toMatchObject({ producer: 'agents:bob' });
+  });
+
+  test.each([
+    [2, 1],
+    [12, 0],
+  ])('that is refused for %i minutes starts %i runs afterwards', async (minutes, count) => {
+    await begin();
+    await addNodes('web1');
+    const atMs = beganMs + minuteMs;
+    await schedule('once', { begins: { kind: 'once', atMs } }, await cluster.certifiedOperator('ann', 'a1'));
+    const revocation = { kind: 'certificate', realm: 'agents', serial: 'a1' } as const;
+    await changeRevocation('acl_revoke', revocation);
+    await pass(1 + minutes);
+    await changeRevocation('acl_restore', revocation);
+    await pass(1.2);
+    expect(runs()).toHaveLength(count);
+    expect((await stateOf('once'))?.leftOut?.reason.includes('is revoked')).toBe(
+      count === 0 ? true : undefined,
+    );
   });
 
   test.each([

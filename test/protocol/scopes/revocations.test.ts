@@ -2,6 +2,8 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   parseSerial,
+  readSerial,
+  serialText,
   Revocations,
   revokes,
   type Credential,
@@ -89,4 +91,31 @@ test.each([
   ['f'.repeat(81), undefined],
 ])('the serial number %j is read as %j', (text, expected) => {
   expect(parseSerial(text)).toBe(expected);
+});
+
+describe('a serial number that a user has written', () => {
+  test.each([
+    ['0A:BC', 'abc'],
+    ['10:00', '1000'],
+    ['0x1000', '1000'],
+    ['07', '7'],
+    ['4F21', '4f21'],
+  ])('%s has one reading', (text, expected) => expect(readSerial(text)).toEqual({ serial: expected }));
+
+  test.each([
+    ['4096', 'write 0x4096 for the first, or 0x1000 for the second'],
+    ['0010', 'write 0x10 for the first, or 0xa for the second'],
+    ['1:2:3', 'every byte in full'],
+    ['ab:', 'every byte in full'],
+    [Array.from({ length: 32 }, () => 'AB').join(':'), 'fingerprint'],
+    ['serial=0A', 'is not valid'],
+    ['0A\n0B', 'is not valid'],
+  ])('%j is refused', (text, problem) =>
+    expect(readSerial(text)).toEqual({ problem: expect.stringContaining(problem) as string }),
+  );
+
+  test('is accepted in the form in which it is printed', () => {
+    for (const one of ['7', '10', 'abc', 'ab'.repeat(32)])
+      expect(readSerial(serialText(one))).toEqual({ serial: one });
+  });
 });

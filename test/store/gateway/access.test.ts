@@ -2,7 +2,8 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import type { PolicyDocument, Revocation } from '../../../src/protocol/scopes/index.ts';
 import type { GatewayEvent } from '../../../src/store/server/index.ts';
-import { encodeChange } from '../../../src/protocol/index.ts';
+import { decodeAuthor } from '../../../src/protocol/scopes/index.ts';
+import { encodeChange, resolveTo } from '../../../src/protocol/index.ts';
 import type { Change } from '../../../src/protocol/index.ts';
 import { issue } from './certificates.ts';
 import { openSession, session, startGateway, subscribe } from './harness.ts';
@@ -91,7 +92,12 @@ describe('a revocation', () => {
     rig = await startGateway();
     rig.gateway.deliver([access(undefined, [web1])]);
     const refused = await rig.agent();
-    expect(await refused.closed).toMatchObject({ code: 4503 });
+    expect(await refused.closed).toMatchObject({ code: 4503, reason: 'the name is revoked' });
+    rig.gateway.deliver([access(undefined, [{ kind: 'issued_before', realm: 'puppet', atMs: 9e12 }])]);
+    expect(await (await rig.agent()).closed).toMatchObject({
+      code: 4503,
+      reason: 'the credential is revoked',
+    });
     rig.gateway.deliver([access(undefined, [])]);
     await rig.greeted();
   });
@@ -468,9 +474,21 @@ describe('an agent that changes access', () => {
     const id = agent.request({ kind: 'acl_revoke', revocation });
     expect(await agent.failure(id)).toMatchObject({ code: 'ACCESS_REFUSED' });
     agent.request({ kind: 'acl_restore', revocation });
-    agent.request({ kind: 'acl_revoke', revocation: { kind: 'issued_before', realm: 'puppet', atMs: 1 } });
+    agent.request({ kind: 'acl_revoke', revocation: { kind: 'issued_before', realm: 'puppet', atMs: 1e12 } });
     await rig.port.until(({ requests }) => requests.length === 2);
     expect(rig.port.requests).toMatchObject([{ kind: 'acl_restore' }, { kind: 'acl_revoke' }]);
+  });
+
+  test('cannot revoke in an unknown realm, but can undo such a revocation', async () => {
+    const agent = await admin();
+    const revocation = { kind: 'principal', realm: 'agents', name: 'alice' } as const;
+    expect(await agent.failure(agent.request({ kind: 'acl_revoke', revocation }))).toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: 'nothing was revoked: there is no realm agents: use one of puppet',
+    });
+    agent.request({ kind: 'acl_restore', revocation });
+    await rig.port.until(({ requests }) => requests.length === 1);
+    expect(rig.port.requests).toMatchObject([{ kind: 'acl_restore' }]);
   });
 
   test('cannot lock itself out, except by force', async () => {
@@ -489,4 +507,23 @@ describe('an agent that changes access', () => {
       expect.objectContaining({ fields: expect.objectContaining({ audit: 'asked', request: 'acl_apply' }) }),
     );
   });
+});
+
+test.each([
+  ['schedules/nightly', true],
+  ['plans/release/runs/r1', true],
+  ['plans/release/published', false],
+  ['reruns/settings', false],
+])('the author of %s includes the credential: %s', async (key, hasCredential) => {
+  rig = await startGateway();
+  rig.gateway.deliver([access([{ allow: ['*'], on: '**' }])]);
+  const agent = await rig.greeted();
+  agent.request(openSession);
+  const operations = [resolveTo(key, Buffer.from('{}'), { contentType: 'application/json' })];
+  agent.request({ kind: 'write', sequence: 1, answeredBelow: 1, operations });
+  await rig.port.until(({ requests }) => requests.at(-1)?.kind === 'write');
+  const write = rig.port.requests.at(-1);
+  const { credential } = decodeAuthor((write?.kind === 'write' && write.author) || '');
+  const certificate = { serial: expect.any(String) as string, issuedAtMs: expect.any(Number) as number };
+  expect(credential).toEqual(hasCredential ? { certificate } : undefined);
 });

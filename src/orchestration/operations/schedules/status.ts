@@ -62,7 +62,7 @@ export const scheduleStatus = async (
     by: principalDisplayName(principal),
     isPaused,
     ...(last !== undefined && { last }),
-    ...(leftOut !== undefined && { leftOut }),
+    ...(leftOut !== undefined && leftOut.atMs <= state.sinceMs && { leftOut }),
   };
   try {
     const due = dueAt(schedule, state, nowMs);
@@ -70,6 +70,8 @@ export const scheduleStatus = async (
     const nextMs = due.atMs;
     if (isUnpublished)
       return { ...status, nextMs, problem: `${plan} is not published: publish it, or remove the schedule` };
+    // The servers have recorded why they could not start this run, and are still trying.
+    if (leftOut?.atMs === nextMs) return { ...status, nextMs, problem: leftOut.reason };
     const isOverdue = due.kind !== 'later' && nowMs - nextMs > overdueAfterMs;
     if (isOverdue) return { ...status, nextMs, problem: overdueReason(last) };
     return { ...status, nextMs };

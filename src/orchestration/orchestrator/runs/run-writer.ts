@@ -29,7 +29,7 @@ const retryMs = 500;
 const retryRefusedMs = 60_000;
 
 export interface RunWriterContext extends Pick<JobContext, 'logger'> {
-  readonly store: Pick<StoreClient, 'get' | 'write' | 'writeAsServer'>;
+  readonly store: Pick<StoreClient, 'get' | 'write' | 'startWork' | 'writeAsServer'>;
   /** Whether the runs job is in its pause between two rounds of decisions, so that no new decision is possible yet. */
   readonly isPausing: () => boolean;
   readonly onStuck: () => void;
@@ -128,7 +128,10 @@ export class RunWriter {
     if (run === undefined) return undefined;
     const { store } = this.#context;
     const guarded = this.#guardedOperations(run, write);
-    let outcome = yield* store.write(write.actor ?? actorOf(run), guarded);
+    const actor = write.actor ?? actorOf(run);
+    let outcome = yield* write.kind === 'orders'
+      ? store.startWork(actor, guarded)
+      : store.write(actor, guarded);
     // A user who may start runs need not have access to their approvals, among which the place is stored. No value in it is the user's.
     if (write.kind === 'place' && outcome.kind === 'refused') outcome = yield* store.writeAsServer(guarded);
     if (outcome.kind === 'written') {

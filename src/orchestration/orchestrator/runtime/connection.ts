@@ -5,7 +5,7 @@
  * whose permissions apply. The optional author is stored with the future, and a run that the write creates has that author's permissions.
  */
 import { PortRequests, type AnswerBody, type Operation } from '../../../protocol/index.ts';
-import type { Principal } from '../../../protocol/scopes/index.ts';
+import type { Credential, Principal } from '../../../protocol/scopes/index.ts';
 import type {
   Environment,
   ServerEvent,
@@ -52,11 +52,13 @@ export class Connection {
 
   /**
    * Each write reopens the session for its `subject`, so the store applies that principal's policies, and refuses a revoked principal.
+   * Without `credential`, only a revocation by name applies.
    */
   *write(
     subject: Principal,
     operations: readonly Operation[],
     marks: WriteMarks = {},
+    credential: Credential = subject,
   ): Coroutine<AnswerBody> {
     this.#session ??= Buffer.from(this.#options.environment.randomBytes(16)).toString('hex');
     this.#sequence += 1;
@@ -68,8 +70,7 @@ export class Connection {
       principal: this.#producer,
       graceMs: sessionGraceMs,
       resume: sequence > 1,
-      // The subject's certificate or token is unknown here, so its name stands in. Revoking a single credential therefore has no effect.
-      subject: { principal: subject, credential: subject },
+      subject: { principal: subject, credential },
     };
     // The answer is not awaited: the write must follow directly, before another write reopens the session for a different subject.
     this.#requests.send(open, ({ kind }) => {

@@ -13,6 +13,8 @@ import {
   parsePrincipal,
   principalOf,
   scopeOf,
+  type Author,
+  type Credential,
   type KeyVerb,
   type Policies,
   type Principal,
@@ -48,10 +50,19 @@ const unknownClaimsHint =
 
 const nameOf = ({ realm, name }: Principal): string => `${realm}:${name}`;
 
+/** An actor is either an author encoded as JSON or 'realm:name'. Realm names contain no braces. */
+const authorIn = (actor: Actor): Author | undefined =>
+  actor.startsWith('{') ? decodeAuthor(actor) : undefined;
+
+/** The certificate or token with which the actor wrote a run or a schedule, if it was recorded. */
+export const recordedCredentialOf = (actor: Actor): Credential | undefined => {
+  const author = authorIn(actor);
+  return author?.credential && { realm: author.realm, name: author.name, ...author.credential };
+};
+
 /** Undefined if the actor is not a valid identity. */
 export const rightsOf = (policies: Policies, actor: Actor): Rights | undefined => {
-  // An actor is either an author encoded as JSON or 'realm:name'. Realm names contain no braces.
-  const author = actor.startsWith('{') ? decodeAuthor(actor) : undefined;
+  const author = authorIn(actor);
   if (author !== undefined) {
     const subject = principalOf(policies, author);
     const hint = hasUnknownVariables(policies, author) ? unknownClaimsHint : '';

@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict';
 import { expectAnswer, limits } from '../../../protocol/index.ts';
 import type { AnswerBody, AnswerOfKind, Future, Operation, Position } from '../../../protocol/index.ts';
-import type { Policies, Principal } from '../../../protocol/scopes/index.ts';
+import type { Credential, Policies, Principal } from '../../../protocol/scopes/index.ts';
 import { orchestratorName } from '../../plans/index.ts';
 import type { ServerEvent, ServerRequestBody } from '../server-port.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import { nextTick, retry, RetryAfter } from './coroutines.ts';
 import type { Coroutine } from './driver.ts';
-import { authorizeWrite, type Actor } from './rights.ts';
+import { authorizeWrite, recordedCredentialOf, type Actor } from './rights.ts';
 import { writeOutcomeOf, type WriteOutcome } from './write-outcome.ts';
 
 const readRetryMs = 100;
@@ -36,6 +36,13 @@ interface Attribution {
 
 /** A key's state, and the store's revision at which it was read. */
 export type KeyRead = Pick<AnswerOfKind<'got'>, 'future' | 'revision'>;
+
+/** The store's refusal names the session's principal, which is the orchestrator, although it is about the subject. */
+const namingSubject = (answer: AnswerBody, { realm, name }: Principal): AnswerBody => {
+  if (answer.kind !== 'failed' || answer.failure.code !== 'PERMISSION_DENIED') return answer;
+  const message = answer.failure.message.replace(orchestratorName, `${realm}:${name}`);
+  return { ...answer, failure: { ...answer.failure, message } };
+};
 
 export class StoreClient {
   readonly #options: StoreClientOptions;
@@ -149,14 +156,38 @@ export class StoreClient {
   }
 
   /** Writes atomically, with the current permissions of `actor`, a user's or node's identity. The orchestrator has none of its own. */
-  *write(actor: Actor, operations: readonly Operation[], attribution?: Attribution): Coroutine<WriteOutcome> {
+  write(actor: Actor, operations: readonly Operation[], attribution?: Attribution): Coroutine<WriteOutcome> {
+    return this.#write(actor, operations, attribution, /* credential */ undefined);
+  }
+
+  /**
+   * Like `write`, but also refused if the actor's certificate or token is revoked. Writes that end work do not use it, so a run that a
+   * revocation has stopped still gets its result, releases its turns and is deleted later.
+   */
+  startWork(
+    actor: Actor,
+    operations: readonly Operation[],
+    attribution?: Attribution,
+  ): Coroutine<WriteOutcome> {
+    return this.#write(actor, operations, attribution, recordedCredentialOf(actor));
+  }
+
+  *#write(
+    actor: Actor,
+    operations: readonly Operation[],
+    attribution: Attribution | undefined,
+    credential: Credential | undefined,
+  ): Coroutine<WriteOutcome> {
     const authorized = authorizeWrite(this.#options.policies(), actor, operations);
     if ('failure' in authorized) {
       // Yield even though nothing was sent, so that a loop of refused writes cannot block the thread.
       yield* nextTick();
       return { kind: 'refused', failure: authorized.failure };
     }
-    if (attribution === undefined) return yield* this.writeAsSubject(authorized.subject, operations);
+    if (attribution === undefined) {
+      const answer = yield* this.#main.write(authorized.subject, operations, {}, credential);
+      return writeOutcomeOf(namingSubject(answer, authorized.subject));
+    }
     // A connection writes under one producer's name, so an attributed write needs its own.
     const connection = this.#connect(attribution.producer);
     const { author } = attribution;
@@ -164,6 +195,7 @@ export class StoreClient {
       authorized.subject,
       operations,
       author === undefined ? {} : { author },
+      credential,
     );
     this.#connections.delete(connection.id);
     connection.close();

@@ -6,7 +6,13 @@
  */
 import assert from 'node:assert/strict';
 import { errorMessage } from '../../../lib/values/index.ts';
-import { resolveTo, type Change, type Future } from '../../../protocol/index.ts';
+import {
+  resolveTo,
+  type Change,
+  type Failure,
+  type Future,
+  type Operation,
+} from '../../../protocol/index.ts';
 import { parseScheduleKey } from '../../../protocol/keys/index.ts';
 import {
   recordContentType,
@@ -156,25 +162,30 @@ export class SchedulesJob implements Job {
       entry.warnedRevision = undefined;
     } else if (outcome.kind === 'refused') {
       this.#warnOnce(entry, next.definition, outcome.failure.message);
+      yield* this.#recordRefusal(entry, next, outcome.failure);
       yield* sleep(retryRefusedMs);
     } else {
       yield* sleep(retryMs);
     }
   }
 
+  /** The author cannot write the reason into the state, so the server does. The start stays due, and is retried until it is too late. */
+  *#recordRefusal(entry: Entry, next: NextStart, failure: Failure): Coroutine {
+    const { state, status, dueMs } = next;
+    const sinceMs = status === 'missed' ? dueMs : state.sinceMs;
+    const leftOut = { atMs: dueMs, reason: whyRefused(failure) };
+    const outcome = yield* this.#context.store.writeAsServer([
+      stateWriteOf(next, { ...state, sinceMs, leftOut }),
+    ]);
+    if (outcome.kind === 'written' && outcome.result.results[0]?.unchanged === false)
+      entry.writtenRevision = outcome.result.revision;
+  }
+
   /** Writes the run and the new state atomically, as the schedule's author, unless the state has changed since it was read. */
   *#write(next: NextStart, action: ScheduleAction): Coroutine<WriteOutcome> {
     const { store, policies } = this.#context;
-    const { definition, stateRevision } = next;
-    const stateWrite = resolveTo(
-      stateKeyOfSchedule(definition.key),
-      writeScheduleState(stateAfter(next, action)),
-      {
-        contentType: recordContentType,
-        preconditions: stateRevision === undefined ? { ifAbsent: true } : { ifRevision: stateRevision },
-        supersede: true,
-      },
-    );
+    const { definition } = next;
+    const stateWrite = stateWriteOf(next, stateAfter(next, action));
     const actor = actorOf(definition);
     // `actor` decides the write's permissions. `attribution` is who the written futures name as their writer.
     const attribution = {
@@ -182,7 +193,7 @@ export class SchedulesJob implements Job {
       author: definition.author,
     };
     const operations = action.kind === 'start' ? action.operations : [];
-    const outcome = yield* store.write(actor, [stateWrite, ...operations], attribution);
+    const outcome = yield* store.startWork(actor, [stateWrite, ...operations], attribution);
     // Operation 0 is the state, so a conflict at a later one means that the run exists, as it can after a user has reset the state. Then
     // only the state is written.
     const runExists = outcome.kind === 'conflict' && (outcome.failure.operation ?? 0) > 0;
@@ -195,6 +206,19 @@ export class SchedulesJob implements Job {
     this.#context.logger.warn({ key, producer }, `a schedule could not start its run: ${problem}`);
   }
 }
+
+/** Replaces the state, unless it has changed since it was read. */
+const stateWriteOf = ({ definition, stateRevision }: NextStart, state: ScheduleState): Operation =>
+  resolveTo(stateKeyOfSchedule(definition.key), writeScheduleState(state), {
+    contentType: recordContentType,
+    preconditions: stateRevision === undefined ? { ifAbsent: true } : { ifRevision: stateRevision },
+    supersede: true,
+  });
+
+const whyRefused = ({ code, message }: Failure): string =>
+  code === 'PERMISSION_DENIED'
+    ? `its author may no longer start it (${message}): take it over with futurestore schedule add --replace`
+    : message;
 
 const wasInProgressAt = (run: PreviousRun, atMs: number): boolean => {
   if (isInProgress(run)) return true;

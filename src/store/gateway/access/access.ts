@@ -2,7 +2,7 @@
  * The policies and revocations that a gateway enforces: the policy file's, until the cluster has its own. Also validates a new policy
  * document before it is proposed.
  */
-import { FuturestoreError, parseJson, type Failure } from '../../../protocol/index.ts';
+import { FuturestoreError, parseJson } from '../../../protocol/index.ts';
 import {
   canonicalJson,
   checkBindingNames,
@@ -81,11 +81,18 @@ const withoutCrlPaths = (
     }),
   );
 
-/** Self-revocation is refused, because nobody might be left who can undo it. */
-export const revokesItself: Failure = {
-  code: 'ACCESS_REFUSED',
-  message:
-    'this would revoke the credential that you are using, which may be the last one allowed to change access: use another credential that stays valid',
+/** Changing policies also needs acl.get, because `futurestore acl apply` reads them first. */
+const policyVerbs = ['acl.change', 'acl.get'] as const;
+
+/** A permission that the client needs to change policies, and that it would lose with the new ones. */
+export const lostPolicyVerb = (
+  scopeNow: Scope | undefined,
+  scopeAfter: Scope | undefined,
+): string | undefined => {
+  const noKey = '';
+  return policyVerbs.find(
+    (verb) => scopeNow?.allows(verb, noKey) === true && scopeAfter?.allows(verb, noKey) !== true,
+  );
 };
 
 export interface CheckedDocument {

@@ -7,7 +7,6 @@
  */
 import { closeCodes } from '../../../protocol/index.ts';
 import type { ConnectionEvent, GatewayPort, StreamMessage } from '../../server/index.ts';
-import { revokedProblem } from '../connection/connection.ts';
 import type { AgentConnection } from '../connection/connection.ts';
 
 /** Leaves the client time to try another server within its own limit for connecting. */
@@ -22,17 +21,17 @@ export const revokedByClockProblem =
 
 export class RevocationChecks {
   readonly #port: GatewayPort;
-  /** The connections that are held back, with their principals. */
-  readonly #held = new Map<AgentConnection, string>();
+  /** The connections that are held back, with their principals and the reasons for refusing them. */
+  readonly #held = new Map<AgentConnection, { readonly principal: string; readonly problem: string }>();
 
   constructor(port: GatewayPort) {
     this.#port = port;
   }
 
   /** The connection is never admitted. What remains open is only its close code. */
-  start(connection: AgentConnection, principal: string): void {
+  start(connection: AgentConnection, principal: string, problem: string): void {
     connection.awaitAdmission();
-    this.#held.set(connection, principal);
+    this.#held.set(connection, { principal, problem });
     this.#port.submit([{ kind: 'clock', connection: connection.id, request: 0, timeoutMs: confirmWithinMs }]);
   }
 
@@ -53,8 +52,10 @@ export class RevocationChecks {
   }
 
   #refuse(connection: AgentConnection, isConfirmed: boolean): void {
-    const principal = this.#held.get(connection);
-    if (isConfirmed) connection.closeForIdentity(closeCodes.revoked, revokedProblem, principal);
+    const held = this.#held.get(connection);
+    if (held === undefined) return;
+    const { principal, problem } = held;
+    if (isConfirmed) connection.closeForIdentity(closeCodes.revoked, problem, principal);
     else connection.closeForIdentity(closeCodes.inDoubt, unconfirmedRevocationProblem, principal);
   }
 }

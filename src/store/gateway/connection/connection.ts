@@ -42,9 +42,6 @@ import { answerForLevel, firstLevelWithEndpointUpdates, goawayForLevel } from '.
 import type { ConnectionLimits } from './welcome.ts';
 import type { GatewaySetup } from '../setup.ts';
 
-/** The reason in the close frame, and in the log. */
-export const revokedProblem = 'the credential is revoked';
-
 const internalErrorCloseCode = 1011;
 
 /** What a connection needs from its gateway. */
@@ -478,7 +475,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   }
 
   /** Ends the connection because its credential is no longer valid. The agent gets no further data. */
-  revoke(code: number = closeCodes.revoked, problem = revokedProblem): void {
+  revoke(code: number, problem: string): void {
     if (this.ended) return;
     this.#identityRefusal.report(code, problem);
     if (this.#outbox.hasUnsentBytes) this.#destroy(code);

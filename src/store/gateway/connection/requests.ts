@@ -15,7 +15,7 @@ import type {
   RequestOf,
   RequestWith,
 } from '../../../protocol/index.ts';
-import { canonicalJson, keepsAuthor, revokes } from '../../../protocol/scopes/index.ts';
+import { canonicalJson, keepsAuthor } from '../../../protocol/scopes/index.ts';
 import type { Scope, ScopeLimits } from '../../../protocol/scopes/index.ts';
 import type {
   ConnectionEvent,
@@ -24,7 +24,9 @@ import type {
   GatewayRequest,
   Subject,
 } from '../../server/index.ts';
-import { checkDocument, revokesItself, type AccessInForce, type CheckedDocument } from '../access/access.ts';
+import { checkDocument, lostPolicyVerb, type AccessInForce, type CheckedDocument } from '../access/access.ts';
+import { trialAuthorOf } from '../access/policy-trial.ts';
+import { revocationRefusal } from '../access/revocation-refusals.ts';
 import { rightsAnswer, rightsOfAnswer } from '../access/rights.ts';
 import { AgentSession } from './agent-session.ts';
 import type { SessionStatus } from './agent-session.ts';
@@ -84,17 +86,6 @@ const notIdentifiedMessage = 'a request was handled before its agent was identif
 
 /** A subject is the part of an identity that the state machine needs to check policies and revocations. */
 const subjectOf = ({ principal, credential }: Identity): Subject => ({ principal, credential });
-
-/** Changing policies also needs acl.get, because `futurestore acl apply` reads them first. */
-const policyVerbs = ['acl.change', 'acl.get'] as const;
-
-/** A permission that the client needs to change policies, and that it would lose with the new ones. */
-const lostPolicyVerb = (scopeNow: Scope | undefined, scopeAfter: Scope | undefined): string | undefined => {
-  const noKey = '';
-  return policyVerbs.find(
-    (verb) => scopeNow?.allows(verb, noKey) === true && scopeAfter?.allows(verb, noKey) !== true,
-  );
-};
 
 export class Requests {
   readonly #connection: ConnectionId;
@@ -365,8 +356,14 @@ export class Requests {
 
   /** Builds and audits an administrative request. Its effect is 'change' (of members or policies) or 'order' (such as a drain). */
   #clusterRequest(common: CommonFields, body: RequestWith<'change' | 'order'>): GatewayRequest | undefined {
-    if (body.kind === 'acl_revoke' && revokes(body.revocation, this.#subject.credential))
-      return this.refuse(common.request, revokesItself, 'acl.change');
+    if (body.kind === 'acl_revoke') {
+      const refusal = revocationRefusal(
+        body.revocation,
+        this.#gateway.access.policies.document,
+        this.#subject.credential,
+      );
+      if (refusal !== undefined) return this.refuse(common.request, refusal, 'acl.change');
+    }
     this.#audit.asked(common.request, body);
     this.#inFlight.begin(common.request, requestTags.plain);
     if (body.kind === 'rebalance') this.#rebalanceRequestId = common.request;
@@ -416,7 +413,7 @@ export class Requests {
         request: id,
         ...(timeoutMs !== undefined && { timeoutMs }),
         ...write,
-        author: authorOf(identity),
+        author: authorOf(identity, operations),
       };
     return timeoutMs === undefined
       ? { connection, request: id, ...write }
@@ -440,13 +437,11 @@ export class Requests {
     this.#audit.asked(common.request, body);
     this.#inFlight.beginWrite(common.request, requestTags.plain, body);
     // A second guard against a lockout: given an `author`, the servers check that the new revocation lists accept that certificate.
-    const certificate = force ? undefined : identity.proof.certificate;
+    const author = force ? undefined : trialAuthorOf(identity);
     return {
       ...common,
       kind: 'acl_apply',
-      ...(certificate && {
-        author: { realm: certificate.realm, issuer: certificate.issuer, serial: certificate.serial },
-      }),
+      ...(author && { author }),
       by: subjectOf(identity),
       document: checked.document,
       ...(ifRevision !== undefined && { ifRevision }),

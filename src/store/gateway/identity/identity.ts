@@ -10,7 +10,8 @@ import type { X509Certificate } from 'node:crypto';
 import { isIssuedBy } from '../../../lib/certificates/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { closeCodes } from '../../../protocol/index.ts';
-import { canonicalJson, encodeAuthor } from '../../../protocol/scopes/index.ts';
+import type { Operation } from '../../../protocol/index.ts';
+import { canonicalJson, encodeAuthor, keepsCredential } from '../../../protocol/scopes/index.ts';
 import { readCertificate } from './certificates.ts';
 import { identityOf } from './proof-identity.ts';
 import { proofRefusal } from './proof-refusals.ts';
@@ -262,7 +263,10 @@ export class Realms {
 export const principalText = ({ principal }: Identity): string => `${principal.realm}:${principal.name}`;
 
 /** What the store keeps of the identity that writes a plan run or a schedule. */
-export const authorOf = ({ principal: { realm, name }, proof }: Identity): string =>
+export const authorOf = (
+  { credential: { realm, name, ...credential }, proof }: Identity,
+  operations: readonly Operation[] = [],
+): string =>
   encodeAuthor({
     realm,
     name,
@@ -271,6 +275,7 @@ export const authorOf = ({ principal: { realm, name }, proof }: Identity): strin
       extensions: Object.fromEntries(proof.certificate?.extensions ?? []),
       lists: Object.fromEntries(proof.token?.lists ?? []),
     },
+    ...(operations.some(({ key }) => keepsCredential(key)) && { credential }),
   });
 
 const sameVariables = (

@@ -128,6 +128,15 @@ export class PlanCluster {
     return agent;
   }
 
+  /** An operator whose certificate is recorded with runs and schedules. */
+  async certifiedOperator(name: string, serial: string): Promise<Agent> {
+    const agent = await this.operator(name);
+    const attributes = { claims: {}, extensions: {}, lists: {} };
+    const credential = { certificate: { serial, issuedAtMs: 1000 } };
+    agent.author = encodeAuthor({ realm: 'agents', name, attributes, credential });
+    return agent;
+  }
+
   async write(operations: readonly Operation[], agent = this.agent): Promise<void> {
     expect(await this.servers.answer(agent, agent.write(operations))).toMatchObject({ kind: 'written' });
   }
