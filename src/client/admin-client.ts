@@ -30,6 +30,7 @@ import type {
 } from './options.ts';
 import type { RequestSender } from './request-sender.ts';
 import type { RequestContent, RequestOptions } from './requests.ts';
+import { revocationToAdd, revocationToUndo } from './revocation-arguments.ts';
 import { readSnapshotParts } from './snapshot.ts';
 
 /** The part of `Client` that operates the cluster. */
@@ -144,14 +145,15 @@ export abstract class AdminClient {
    */
   async revoke(revocation: Revocation, options: RevokeOptions = {}): Promise<AccessChange> {
     const { untilMs } = options;
-    const content: RequestContent = { kind: 'acl_revoke', revocation };
+    const content: RequestContent = { kind: 'acl_revoke', revocation: revocationToAdd(revocation) };
     const fullContent = untilMs === undefined ? content : { ...content, untilMs };
     return this.#sender().request(fullContent, toAccessChange, options);
   }
 
   /** Takes a revocation back. */
   async restore(revocation: Revocation, options: RequestOptions = {}): Promise<AccessChange> {
-    return this.#sender().request({ kind: 'acl_restore', revocation }, toAccessChange, options);
+    const content: RequestContent = { kind: 'acl_restore', revocation: revocationToUndo(revocation) };
+    return this.#sender().request(content, toAccessChange, options);
   }
 
   // ---- snapshots ----

@@ -42,7 +42,7 @@ export const accessMutations: readonly Mutation[] = [
     name: 'revoked-not-closed',
     rule: 'The connections of a revoked principal are closed at once.',
     file: 'store/gateway/gateway.ts',
-    find: '      else closeAsRevoked(connection, changedAtMs);\n    }',
+    find: '      else closeAsRevoked(connection, certain, changedAtMs);\n    }',
     replace: '    }',
     needs: ['revoke'],
   },
