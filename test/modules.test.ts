@@ -19,6 +19,7 @@ const lib = [
   'lib/network',
   'lib/signals',
   'lib/text',
+  'lib/tokens',
   'lib/values',
   'lib/waiting',
 ];
@@ -47,6 +48,7 @@ const mayImport: Record<string, readonly string[]> = {
   'lib/network': [],
   'lib/signals': [],
   'lib/text': [],
+  'lib/tokens': [],
   'lib/values': [],
   'lib/waiting': [],
   protocol: ['lib/values', 'protocol/scopes'],

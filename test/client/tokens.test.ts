@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { limits } from '../../src/protocol/index.ts';
+import { describeError } from '../../src/cli/command/exit-codes.ts';
+import { closeCodes, limits } from '../../src/protocol/index.ts';
 import { failed, watch, World } from './support/world.ts';
 
 /** These texts only have the form of a token, which is enough here. */
@@ -144,6 +145,26 @@ describe('a token', () => {
     expect(renewing.state.kind).toBe('connected');
     expect(server.connection.hello?.token).toBe(tokenOf(3));
   });
+
+  test.each([closeCodes.unauthenticated, closeCodes.authenticationExpired])(
+    "that is refused with the code %i fails with the server's reason, and no advice about certificates",
+    async (code) => {
+      const { world, server } = worldWithServer();
+      server.welcome = undefined;
+      const failure = world
+        .client({ token: tokenOf(1) })
+        .get('k')
+        .catch(describeError);
+      await world.settle();
+      while (server.open.length > 0) {
+        server.connection.end(code, 'the reason');
+        await world.advance(1000);
+      }
+      expect(await failure).toMatchObject({
+        line: expect.stringMatching(/^(?!.*cert).*the reason/) as string,
+      });
+    },
+  );
 
   test('must have the form of a token, and is not shown in the error', () => {
     const { world } = worldWithServer();

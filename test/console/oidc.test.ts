@@ -106,6 +106,12 @@ describe('with a provider that has groups only in its ID token, and rotates refr
     return Object.assign(visitor, { page: await (await issuer.logIn(visitor, sub)).text() });
   };
 
+  test('groups of an unexpected form refuse the login, instead of being skipped', async () => {
+    const visitor = await logIn('gil', { groups: ['earthlings', { name: 'contractors' }] });
+    expect(visitor.page).toContain('is not a list of groups');
+    expect(await who(visitor)).toBe(401);
+  });
+
   test('two consoles refresh a session once, however many requests arrive, and see its new groups', async () => {
     const visitor = await logIn('ann', {
       groups: Array.from({ length: 200 }, (_, index) => `group-${index}`).with(0, 'earthlings'),

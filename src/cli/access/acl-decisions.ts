@@ -1,6 +1,6 @@
 /** The commands acl check and acl test, which evaluate policies without changing them. */
-import { PolicyError, checkExpectations, parseVariableSource } from '../../protocol/scopes/index.ts';
-import type { Decision, PolicyDocument } from '../../protocol/scopes/index.ts';
+import { PolicyError, checkExpectations } from '../../protocol/scopes/index.ts';
+import type { Decision } from '../../protocol/scopes/index.ts';
 import { failure, writeJson } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
@@ -14,14 +14,8 @@ export interface CheckOptions extends PolicySource {
   readonly var?: readonly string[];
 }
 
-const isListVariable = (name: string, { realms }: PolicyDocument): boolean =>
-  Object.values(realms).some(({ vars }) => parseVariableSource(String(vars?.[name]))?.kind === 'list');
-
-/** Parses the `--var name=value` options. A repeated name collects its values if a realm defines it as a list; otherwise the last wins. */
-const variablesOf = (
-  texts: readonly string[],
-  document: PolicyDocument,
-): Readonly<Record<string, string | readonly string[]>> => {
+/** Parses the `--var name=value` options. A repeated name gives a list. */
+const variablesOf = (texts: readonly string[]): Readonly<Record<string, string | readonly string[]>> => {
   const variables = new Map<string, string | readonly string[]>();
   for (const text of texts) {
     const at = text.indexOf('=');
@@ -29,8 +23,7 @@ const variablesOf = (
     const name = text.slice(0, at);
     const value = text.slice(at + 1);
     const earlier = variables.get(name);
-    if (earlier !== undefined && isListVariable(name, document)) variables.set(name, [earlier, value].flat());
-    else variables.set(name, value);
+    variables.set(name, earlier === undefined ? value : [earlier, value].flat());
   }
   return Object.fromEntries(variables);
 };
@@ -48,7 +41,7 @@ export const check = async (
   options: CheckOptions,
 ): Promise<void> => {
   const policies = await policiesFor(environment, options);
-  const variables = variablesOf(options.var ?? [], policies.document);
+  const variables = variablesOf(options.var ?? []);
   let results;
   try {
     // Reuses the code of `acl test`. Only the decision is read, so the expected result does not matter.

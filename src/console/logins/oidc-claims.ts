@@ -1,26 +1,14 @@
 /** Reads a person's name and groups from what an OpenID provider has sent. */
 import { decodeJwt } from 'jose';
-import { isObject } from '../../lib/values/index.ts';
+import { claimOf, isOmittedClaim, listValuesOf, type Claims } from '../../protocol/scopes/index.ts';
 import type { OidcSettings } from '../settings.ts';
 import { LoginError } from './failures.ts';
-
-export type Claims = Readonly<Record<string, unknown>>;
 
 interface SentClaims {
   readonly userinfo: Claims | undefined;
   readonly idToken: Claims | undefined;
   readonly accessToken: Claims | undefined;
 }
-
-const isClaims = (value: unknown): value is Claims => typeof value === 'object' && value !== null;
-
-/** A name with dots is a claim of that name, or else a path, such as Keycloak's `realm_access.roles`. */
-export const claimOf = (claims: Claims | undefined, name: string): unknown => {
-  if (claims !== undefined && Object.hasOwn(claims, name)) return claims[name];
-  let value: unknown = claims;
-  for (const step of name.split('.')) value = isClaims(value) ? value[step] : undefined;
-  return value;
-};
 
 /** Keycloak puts roles only into the access token. Undefined unless that is a JWT about the ID token's account. */
 export const accessClaims = (accessToken: string, idToken: Claims | undefined): Claims | undefined => {
@@ -64,12 +52,6 @@ export const nameIn = ({ userinfo, idToken }: SentClaims, settings: OidcSettings
   return name;
 };
 
-/** Some providers send a single group without brackets, and Zitadel sends roles as the keys of a map. */
-const listOf = (value: unknown): readonly string[] =>
-  isObject(value)
-    ? Object.keys(value).filter((key) => value[key] === true || isObject(value[key]))
-    : [value].flat().filter((one) => typeof one === 'string');
-
 /** Such as https://login.example.com/realms/staff */
 const keycloakIssuer = /\/realms\/[^/]+\/?$/;
 
@@ -84,14 +66,17 @@ export const groupsIn = (
   { groups_claim: claim, issuer }: OidcSettings,
 ): readonly string[] => {
   const value = claimOf(userinfo, claim) ?? claimOf(idToken, claim) ?? claimOf(accessToken, claim);
-  // Entra ID replaces a long list of groups with a reference in `_claim_names`, or with `hasgroups`.
-  const references = idToken?.['_claim_names'];
-  const isOmitted = (isClaims(references) && claim in references) || idToken?.['hasgroups'] === true;
-  if (value === undefined && isOmitted)
+  if (value === undefined && isOmittedClaim(idToken, claim))
     throw new LoginError(
       'OIDC groups',
       'the identity provider omitted your groups, because there are too many: have it send only the groups of this application, or use its roles',
     );
-  const groups = listOf(value);
+  const groups = listValuesOf(value);
+  // A role can be bound to a deny rule, which would be skipped if these counted as no groups.
+  if (groups === undefined)
+    throw new LoginError(
+      'OIDC groups',
+      `the identity provider's claim ${claim} is not a list of groups: set oidc.groups_claim to a claim that is`,
+    );
   return keycloakIssuer.test(issuer) ? groups.flatMap(namesOfKeycloakGroup) : groups;
 };

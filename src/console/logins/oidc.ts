@@ -1,10 +1,11 @@
 /** Logins with OpenID Connect: the authorization code flow with PKCE. */
 import * as oidc from 'openid-client';
+import { claimOf, type Claims } from '../../protocol/scopes/index.ts';
 import { fetchWith, messageWithCauses } from '../http/outgoing.ts';
 import type { Logger } from '../part.ts';
 import type { OidcSettings } from '../settings.ts';
 import { isRefusal, logFieldsOf, LoginError, providerFailure, type LoginStep } from './failures.ts';
-import { accessClaims, claimOf, echoesToken, groupsIn, nameIn, type Claims } from './oidc-claims.ts';
+import { accessClaims, echoesToken, groupsIn, nameIn } from './oidc-claims.ts';
 import type { Account, Credentials, IdentityProvider } from './sessions.ts';
 
 const discoveryKeptMs = 3_600_000;

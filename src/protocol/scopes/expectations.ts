@@ -1,4 +1,5 @@
 /** Tests that an administrator writes for a policy document: what a principal should be allowed or denied. */
+import { impossibleNameAdvice } from './binding-names.ts';
 import {
   clusterVerbs,
   isClusterVerb,
@@ -111,6 +112,8 @@ function principalOf(
     report(`${place}.as`, `there is no realm '${principal.realm}' under realms`);
     return principal;
   }
+  const advice = impossibleNameAdvice(principal.realm, realm, principal.name);
+  if (advice !== undefined) report(`${place}.as`, `no client can be '${as}': ${advice}`);
   const singleValues: [string, string][] = [];
   const lists: [string, readonly string[]][] = [];
   for (const [name, given] of Object.entries(variables)) {
@@ -127,7 +130,11 @@ function principalOf(
       );
     } else if (parseVariableSource(source)?.kind === 'list') lists.push([name, [given].flat()]);
     else if (typeof given === 'string') singleValues.push([name, given]);
-    else report(`${place}.variables.${name}`, `the variable '${name}' is not a list: give it one value`);
+    else
+      report(
+        `${place}.variables.${name}`,
+        `the variable '${name}' is not a list, and servers refuse a token that has one for it: give it one value`,
+      );
   }
   return {
     ...principal,

@@ -30,6 +30,7 @@ export * from './scope.ts';
 export * from './segment-trie.ts';
 export * from './sensitive-values.ts';
 export { hasStartRule, isPublishableName, planOfRunId, requestBytesMax } from './start-rule.ts';
+export * from './token-claims.ts';
 export * from './token-names.ts';
 export * from './variable-sources.ts';
-export { wideBindingWarnings } from './wide-bindings.ts';
+export { wideBindingProblems } from './wide-bindings.ts';

@@ -7,10 +7,13 @@ export type VariableSource =
   | { readonly kind: 'name'; readonly identity: TlsIdentity }
   /** 'extension:pp_role' or 'oid:1.3.6.1.4.1.34380.1.1.13': an extension of the certificate. */
   | { readonly kind: 'extension'; readonly oid: string }
-  /** 'claim:department': a claim of the token. */
+  /** 'claim:department' or 'claim:kubernetes.io.namespace': a claim of the token. See `claimOf`. */
   | { readonly kind: 'claim'; readonly name: string }
   /** 'list:groups': a claim of the token that has any number of values. Only bindings can use it. */
   | { readonly kind: 'list'; readonly name: string };
+
+/** Extension values become segments of keys, so longer ones are ignored. */
+export const extensionBytesMax = 127;
 
 const registeredOidPrefix = '1.3.6.1.4.1.34380.1.1';
 const authorizationOidPrefix = '1.3.6.1.4.1.34380.1.3';

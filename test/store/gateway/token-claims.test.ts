@@ -11,11 +11,11 @@ import {
   scopeOf,
   tokenNamer,
 } from '../../../src/protocol/scopes/index.ts';
-import type { JwtRealmDocument, PolicyDocument } from '../../../src/protocol/scopes/index.ts';
+import type { Author, JwtRealmDocument, PolicyDocument, Scope } from '../../../src/protocol/scopes/index.ts';
 import { authorOf, Realms, type Identity } from '../../../src/store/gateway/identity/identity.ts';
 import { decodeCommand, encodeCommand } from '../../../src/store/state/index.ts';
 import { startGateway } from './harness.ts';
-import { token, tokenKey, tokenRealm, type TokenKey } from './token-issuer.ts';
+import { issuer, token, tokenKey, tokenRealm, type TokenKey } from './token-issuer.ts';
 
 type Claims = Readonly<Record<string, unknown>>;
 
@@ -61,6 +61,8 @@ const nameOf = async (claims: Claims, jwt: Partial<JwtRealmDocument>): Promise<s
   return typeof identity === 'string' ? `refused: ${identity}` : identity.principal.name;
 };
 
+const recordedAuthor = (identity: Identity): Author => decodeAuthor(authorOf(identity));
+
 const nodes = ['web1', 'db1'];
 const manyGroups = Array.from(
   { length: 200 },
@@ -74,10 +76,11 @@ describe('a claim that is a list', () => {
     [{ groups: ['contractors', 'ops'] }, ['web1']],
     [{ groups: ['contractors'], team: 'web' }, ['web1']],
     [{ groups: 'ops' }, nodes],
-    [{ groups: [...manyGroups, { id: 'x' }, null, 'ops'] }, nodes],
-    [{ groups: ['Ops', 'ops2', 'op', ['ops']] }, []],
+    [{ groups: [...manyGroups, null, 'ops'] }, nodes],
+    [{ groups: ['Ops', 'ops2', 'op'] }, []],
     [{ groups: 'dev,ops' }, []],
-    [{ team: ['web'] }, []],
+    [{ groups: { ops: { 7: 'acme' }, contractors: false } }, nodes],
+    [{ groups: null, team: null }, []],
     [{}, []],
   ])('decides alike for the client, the log and the stored author: %#', async (claims, expected) => {
     const policies = compilePolicies(documentOf());
@@ -86,15 +89,12 @@ describe('a claim that is a list', () => {
     const logged = decodeCommand(encodeCommand({ origin, kind: 'member_remove', member: 2, by: identity }));
     const principal = logged.kind === 'member_remove' ? logged.by?.principal : undefined;
     expect(principal).toEqual(identity.principal);
-    for (const scope of [
-      policies.scopeFor(identity.principal),
-      scopeOf(policies, decodeAuthor(authorOf(identity))),
-    ])
+    for (const scope of [policies.scopeFor(identity.principal), scopeOf(policies, recordedAuthor(identity))])
       expect(nodes.filter((node) => scope.allows('resolve', `nodes/${node}/x`))).toEqual(expected);
   });
 
   test('is reduced to the groups that matter for the writes of a run', async () => {
-    const author = decodeAuthor(authorOf(await identityOf({ groups: [...manyGroups, 'ops'] })));
+    const author = recordedAuthor(await identityOf({ groups: [...manyGroups, 'ops'] }));
     expect(principalOf(compilePolicies(documentOf()), author).lists).toEqual({ groups: ['ops'] });
   });
 
@@ -172,6 +172,100 @@ describe('a claim that is a list', () => {
   });
 });
 
+describe('a deny that depends on a claim', () => {
+  const fenced = (source: string, value = 'contractors'): PolicyDocument => ({
+    ...documentOf(),
+    realms: { sso: { ...tokenRealm([key.jwk]), vars: { role: source } } },
+    bindings: [{ policies: ['nodes'] }, { where: { role: value }, policies: ['no-db'] }],
+  });
+  const allowedTo = (scope: Scope): readonly string[] =>
+    nodes.filter((node) => scope.allows('resolve', `nodes/${node}/x`));
+  /** Recorded while the realm had no variables. */
+  const authorWith = async (claims: Claims): Promise<Author> =>
+    recordedAuthor(
+      await identityOf(claims, realmsOf({ ...documentOf(), realms: { sso: tokenRealm([key.jwk]) } })),
+    );
+
+  // Promise: groups-bind-policies
+  test.each<[string, (role: string) => Claims, string?]>([
+    ['list:realm_access.roles', (role) => ({ realm_access: { roles: ['staff', role] } })],
+    [
+      'list:resource_access.my.app.roles',
+      (role) => ({ resource_access: { my: {}, 'my.app': { roles: [role] } } }),
+    ],
+    ['claim:kubernetes.io.namespace', (role) => ({ kubernetes: 1, 'kubernetes.io': { namespace: role } })],
+    ['list:https://example.com/roles', (role) => ({ 'https://example.com/roles': [role] })],
+    ['claim:a.b', (role) => ({ 'a.b': role, a: { b: 'contractors' } })],
+    ['claim:teams.0.name', (role) => ({ teams: [{ name: role }] })],
+    ['list:roles', (role) => ({ roles: { [role]: { 7: 'acme' } } })],
+    ['claim:team', (role) => ({ team: role }), 'long'.repeat(50)],
+  ])('applies with %s, to the client and to its runs', async (source, claimsWith, denied = 'contractors') => {
+    const policies = compilePolicies(fenced(source, denied));
+    for (const [role, expected] of [
+      [denied, ['web1']],
+      ['staff', nodes],
+    ] as const) {
+      const { principal } = await identityOf(claimsWith(role), realmsOf(policies.document));
+      expect(allowedTo(policies.scopeFor(principal))).toEqual(expected);
+      expect(allowedTo(scopeOf(policies, await authorWith(claimsWith(role))))).toEqual(expected);
+    }
+  });
+
+  test.each<[string, Claims, string]>([
+    ['claim:groups', { groups: ['staff', 'contractors'] }, 'read it with list:'],
+    ['claim:groups', { groups: { contractors: true } }, 'not a single value'],
+    ['claim:groups', { groups: 'a\ud800' }, 'not a single value'],
+    ['claim:id', { id: 2 ** 60 }, 'not a single value'],
+    ['claim:groups', { hasgroups: true }, 'the issuer omitted'],
+    ['list:groups', { groups: ['staff', { name: 'contractors' }] }, 'not a list of values'],
+    ['list:groups', { groups: [['contractors']] }, 'not a list of values'],
+    ['list:realm_access', { realm_access: { roles: ['contractors'] } }, 'not a list of values'],
+    ['list:groups.name', { groups: [{ name: 'contractors' }] }, 'not a list of values'],
+    ['list:realm_access.roles', { realm_access: '{"roles":["contractors"]}' }, 'not a list of values'],
+  ])('with %s refuses %j, and applies to runs that have such claims', async (source, claims, problem) => {
+    expect(await judged(claims, realmsOf(fenced(source)))).toContain(problem);
+    expect(allowedTo(scopeOf(compilePolicies(fenced(source)), await authorWith(claims)))).toEqual(['web1']);
+  });
+
+  test.each([{}, { realm_access: {} }, { realm_access: [] }, { realm_access: { roles: null } }])(
+    'does not apply to %j, which lacks the claim',
+    async (claims) => {
+      const policies = compilePolicies(fenced('list:realm_access.roles'));
+      const identity = await identityOf(claims, realmsOf(policies.document));
+      expect(allowedTo(policies.scopeFor(identity.principal))).toEqual(nodes);
+      expect(allowedTo(scopeOf(policies, recordedAuthor(identity)))).toEqual(nodes);
+    },
+  );
+
+  test('applies to the runs of a token whose nested claims an older server has not recorded', () => {
+    const allowed = (source: string, claims: Record<string, string>): readonly string[] =>
+      allowedTo(
+        scopeOf(compilePolicies(fenced(source)), {
+          realm: 'sso',
+          name: 'bob',
+          attributes: { claims, lists: {}, extensions: {} },
+        }),
+      );
+    expect(allowed('list:realm_access.roles', { iss: issuer })).toEqual(['web1']);
+    expect(allowed('list:groups', { iss: issuer })).toEqual(nodes);
+    expect(allowed('list:example.com/roles', { iss: issuer, 'example.com/roles': 'staff' })).toEqual(nodes);
+    // The author had only a certificate.
+    expect(allowed('list:realm_access.roles', {})).toEqual(nodes);
+  });
+
+  test('disconnects a client when the realm starts to read a claim that has an unexpected form', async () => {
+    const realms = realmsOf(fenced('list:groups'));
+    const identity = await identityOf({ groups: ['contractors'] }, realms);
+    await realms.replace(fenced('claim:groups').realms, Date.now());
+    expect(realms.judgeAgain(identity, Date.now())).toMatchObject({ ok: false });
+  });
+
+  test('cannot be nested without limit', async () => {
+    const deep: unknown = JSON.parse(`${'['.repeat(40)}${']'.repeat(40)}`);
+    expect(await judged({ deep })).toContain('nested more than 32 levels');
+  });
+});
+
 describe('the name in a token', () => {
   const github = 'repo:acme/shop:ref:refs/heads/main';
   const names = { [github]: 'deploy-ci' };
@@ -218,6 +312,11 @@ describe('the name in a token', () => {
         expect(isSegment(`x${name}`)).toBe(true);
       }),
     );
+  });
+
+  test('can be nested', async () => {
+    const claims = { 'kubernetes.io': { serviceaccount: { name: 'shop' } } };
+    expect(await nameOf(claims, { identity: 'kubernetes.io.serviceaccount.name' })).toBe('shop');
   });
 
   test('must be valid in the settings', () => {

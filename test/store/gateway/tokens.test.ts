@@ -74,7 +74,6 @@ describe('a token', () => {
     ['fractions of seconds', { iat: 1_700_000_000.1234, exp: 9_700_000_000.5678 }],
     ['a time before 1970', { iat: -1.5 }],
     ['an end beyond all dates', { exp: 1e300 }],
-    ['half a character in a claim', { department: 'a\ud800b' }],
   ])('with %s can be stored in the replicated log', async (_what, claims) => {
     const verdict = await judge(await token({ key: k1.key, claims }));
     if (!verdict.ok) throw new Error(verdict.problem);
@@ -175,8 +174,17 @@ describe('a token', () => {
   test("is refused with the real reason if the realm's keys are at fault", async () => {
     const damaged = realmsOf({ ci: tokenRealm([{ ...k1.jwk, x: 'AAAA' }]) });
     expect(await problem(token({ key: k1.key }), damaged)).toMatch(/key of realm ci .* is damaged/);
-    const twice = realmsOf({ ci: tokenRealm([k1.jwk, { ...k2.jwk, kid: 'k1' }]) });
-    expect(await problem(token({ key: k1.key }), twice)).toMatch(/each key needs its own kid/);
+    const twice = realmsOf({ ci: tokenRealm([k1.jwk, k1.jwk].map((jwk) => ({ ...jwk, x: 'AAAA' }))) });
+    expect(await problem(token({ key: k1.key }), twice)).toMatch(/key of realm ci .* is damaged/);
+  });
+
+  test('is accepted if any of several keys that fit it has signed it', async () => {
+    const by = realmsOf({ ci: tokenRealm([k1.jwk, { ...k1.jwk, use: 'sig' }, { ...k2.jwk, kid: 'k1' }]) });
+    for (const { key } of [k1, k2])
+      for (const kid of ['k1', undefined])
+        expect(await problem(token({ key, header: { kid } }), by)).toBe('none');
+    expect(await problem(token({ key: (await tokenKey()).key }), by)).toMatch(/not signed by a key/);
+    expect(await problem(token({ key: k1.key, expiresIn: -60 }), by)).toMatch(/expired/);
   });
 
   test('that is no JWT is refused', async () => {

@@ -91,7 +91,7 @@ describe('new policies', () => {
   const document = Buffer.from(canonicalJson(documentOf('**')));
   const ask = async (
     cluster: ServerCluster,
-    more: { readonly byServer?: true } = {},
+    more: { readonly byServer?: true; readonly document?: Uint8Array } = {},
   ): Promise<AnswerBody | undefined> => {
     const agent = cluster.agent(1);
     const asked = agent.send({ kind: 'acl_apply', by: root, document, ...more });
@@ -171,6 +171,21 @@ describe('new policies', () => {
     };
     expect(await answerOf(since - 1)).toMatchObject({ failure: { code: 'ACCESS_REFUSED' } });
     expect(await answerOf(since)).toMatchObject({ kind: 'access_changed' });
+  });
+
+  test.each([
+    ['0.5.2', 'list:realm_access.roles', 'failed'],
+    ['0.5.2', 'list:groups', 'access_changed'],
+    ['0.6.0', 'list:realm_access.roles', 'access_changed'],
+  ])('beside a server of %s, with the variable %s, end as %s', async (release, source, kind) => {
+    const cluster = await ServerCluster.start({ servers: 3, releases: { 3: release } });
+    await cluster.time.run(2000);
+    const plain = documentOf('**');
+    const jwt = { issuer: 'https://sso', audience: 'a', algorithms: ['ES256'], keys: '{}', identity: 'sub' };
+    const realms = { ...plain.realms, sso: { jwt, vars: { roles: source } } };
+    const answer = await ask(cluster, { document: Buffer.from(canonicalJson({ ...plain, realms })) });
+    expect(answer?.kind).toBe(kind);
+    expect(JSON.stringify(answer).includes('upgrade all servers first')).toBe(kind === 'failed');
   });
 
   test("from a server's own shell need no permission, but need all servers to know that", async () => {

@@ -1,50 +1,43 @@
 /** The claims of a verified token, as far as policies can use them. */
-import type { JWTPayload } from 'jose';
+import { claimOf, claimValues, isOmittedClaim, parseVariableSource } from '../../../protocol/scopes/index.ts';
+import type { Claims, ClaimSource, RealmDocument } from '../../../protocol/scopes/index.ts';
 
-export interface Claims {
-  /** Strings, numbers and booleans that fit into a key segment. */
-  readonly claims: ReadonlyMap<string, string>;
-  /** Array claims. A string that is too long for `claims` becomes a list of one, because issuers send a single group without brackets. */
-  readonly lists: ReadonlyMap<string, readonly string[]>;
-  /** Claims that the issuer has replaced by a reference, as Entra does with more than 200 groups. */
-  readonly omitted: readonly string[];
-}
+/** Claims are stored as JSON with the author of a run, and encoding much deeper ones would overflow the stack. */
+export const claimDepthMax = 32;
 
-const claimLengthMax = 128;
-/** A value with half of a surrogate pair is ignored, because it cannot be sent or stored. */
-const loneSurrogate = /\p{Surrogate}/u;
-
-const textOf = (value: unknown): string | undefined => {
-  if (typeof value !== 'string' && typeof value !== 'number' && typeof value !== 'boolean') return undefined;
-  return loneSurrogate.test(String(value)) ? undefined : String(value);
-};
+export const isDeeperThan = (value: unknown, depth: number): boolean =>
+  typeof value === 'object' &&
+  value !== null &&
+  (depth === 0 || Object.values(value).some((member) => isDeeperThan(member, depth - 1)));
 
 /** Reads `email_verified`, which some issuers send as a string. Undefined if the token lacks it. */
-export const isEmailVerified = ({ email_verified: flag }: JWTPayload): boolean | undefined =>
+export const isEmailVerified = ({ email_verified: flag }: Claims): boolean | undefined =>
   flag === undefined ? undefined : flag === true || flag === 'true';
 
-export const claimsOf = (payload: JWTPayload): Claims => {
-  const claims = new Map<string, string>();
-  const lists = new Map<string, readonly string[]>();
-  for (const [claim, value] of Object.entries(payload)) {
-    // A user can enter any address, so an unverified one must not select a policy.
-    if (claim === 'email' && isEmailVerified(payload) === false) continue;
-    const text = textOf(value);
-    if (text !== undefined && text.length <= claimLengthMax) claims.set(claim, text);
-    else if (text !== undefined) lists.set(claim, [text]);
-    else if (Array.isArray(value))
-      lists.set(claim, [...new Set(value.flatMap((item) => textOf(item) ?? []))]);
-  }
-  // OpenID Connect's `_claim_names` lists the claims that must be fetched from elsewhere.
-  const { _claim_names: references } = payload;
-  const omitted = typeof references === 'object' && references !== null ? Object.keys(references) : [];
-  // In tokens that travel in a URL, Entra marks omitted groups with `hasgroups` instead.
-  if (payload['hasgroups'] === true) omitted.push('groups');
-  return { claims, lists, omitted: omitted.filter((claim) => !Object.hasOwn(payload, claim)) };
+/** A user can enter any address, so an unverified one must not select a policy. */
+export const withoutUnverifiedEmail = (claims: Claims): Claims => {
+  const { email: _unverified, ...others } = claims;
+  return isEmailVerified(claims) === false ? others : claims;
 };
 
-/** A claim that is missing is an empty list. */
-export const listOf = ({ claims, lists }: Claims, claim: string): readonly string[] => {
-  const single = claims.get(claim);
-  return lists.get(claim) ?? (single === undefined ? [] : [single]);
+const sourceProblem = (claims: Claims, source: ClaimSource): string | undefined => {
+  const { kind, name } = source;
+  if (isOmittedClaim(claims, name))
+    return `the issuer omitted the claim ${name}, which is too long: have it send only the values that this application needs`;
+  if (claimValues(claims, source) !== undefined) return undefined;
+  if (kind === 'claim' && Array.isArray(claimOf(claims, name)))
+    return `the token's claim ${name} is a list: in the realm's vars, read it with list: instead of claim:`;
+  const expected = kind === 'claim' ? 'a single value' : 'a list of values';
+  return `the token's claim ${name} is not ${expected}: correct the realm's vars, or the issuer`;
+};
+
+/** Why a variable of the realm cannot be read from these claims. Treating it as missing could skip a deny rule. */
+export const claimsProblem = ({ vars = {} }: RealmDocument, claims: Claims): string | undefined => {
+  for (const text of Object.values(vars)) {
+    const source = parseVariableSource(text);
+    if (source?.kind !== 'claim' && source?.kind !== 'list') continue;
+    const problem = sourceProblem(claims, source);
+    if (problem !== undefined) return problem;
+  }
+  return undefined;
 };

@@ -3,18 +3,12 @@
  *
  * The agent's realm defines variables for use in policies. Each takes its value from a source, such as a certificate extension or a claim.
  */
-import { parseVariableSource } from '../../../protocol/scopes/index.ts';
-import type { Credential, Principal, RealmDocument } from '../../../protocol/scopes/index.ts';
-import { listOf } from './claims.ts';
+import assert from 'node:assert/strict';
+import { claimValues, parseVariableSource } from '../../../protocol/scopes/index.ts';
+import type { ClaimSource, Credential, Principal, RealmDocument } from '../../../protocol/scopes/index.ts';
 import type { Realm } from './realm-table.ts';
 import type { ProvenToken } from './tokens.ts';
 import type { Identity, Proof } from './verdicts.ts';
-
-/** A variable with several values, which come from a token's claim, such as its groups. */
-interface ListVariable {
-  readonly variable: string;
-  readonly claim: string;
-}
 
 export const identityOf = (realm: Realm, name: string, proof: Proof): Identity => {
   const { certificate, token } = proof;
@@ -61,7 +55,7 @@ const variableValue = (source: string, { certificate, token }: Proof): string | 
     case 'extension':
       return certificate?.extensions.get(parsed.oid);
     case 'claim':
-      return token?.claims.get(parsed.name);
+      return token && valuesOf(token, parsed)[0];
     case 'list':
     case 'name':
     case undefined:
@@ -71,15 +65,16 @@ const variableValue = (source: string, { certificate, token }: Proof): string | 
   }
 };
 
-export const listVariables = ({ vars = {} }: RealmDocument): readonly ListVariable[] =>
-  Object.entries(vars).flatMap(([variable, text]) => {
-    const source = parseVariableSource(text);
-    return source?.kind === 'list' ? [{ variable, claim: source.name }] : [];
-  });
+const valuesOf = ({ claims }: ProvenToken, source: ClaimSource): readonly string[] => {
+  const values = claimValues(claims, source);
+  assert(values !== undefined, `a token was accepted although its claim ${source.name} cannot be read`);
+  return values;
+};
 
-const listVariableValues = (document: RealmDocument, token: ProvenToken): Principal['lists'] => {
-  const entries = listVariables(document).map(
-    ({ variable, claim }) => [variable, listOf(token, claim)] as const,
-  );
+const listVariableValues = ({ vars = {} }: RealmDocument, token: ProvenToken): Principal['lists'] => {
+  const entries = Object.entries(vars).flatMap(([variable, text]) => {
+    const source = parseVariableSource(text);
+    return source?.kind === 'list' ? [[variable, valuesOf(token, source)] as const] : [];
+  });
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
 };

@@ -3,18 +3,20 @@
  * are those that the realm pins. A token cannot choose them, and no key is fetched.
  */
 import { createHash } from 'node:crypto';
-import { createLocalJWKSet, decodeJwt, errors, jwtVerify } from 'jose';
+import { createLocalJWKSet, decodeJwt, errors } from 'jose';
 import type { JSONWebKeySet, JWK, JWTPayload, JWTVerifyGetKey } from 'jose';
+import { verifiedClaims } from '../../../lib/tokens/index.ts';
 import { FuturestoreError, limits } from '../../../protocol/index.ts';
-import { jwtAlgorithms, tokenNamer } from '../../../protocol/scopes/index.ts';
-import type { JwtRealmDocument, TokenName } from '../../../protocol/scopes/index.ts';
+import { claimOf, jwtAlgorithms, tokenNamer } from '../../../protocol/scopes/index.ts';
+import type { Claims, JwtRealmDocument, TokenName } from '../../../protocol/scopes/index.ts';
 import { segmentProblem } from './certificates.ts';
-import { claimsOf, isEmailVerified, type Claims } from './claims.ts';
+import { claimDepthMax, isDeeperThan, isEmailVerified, withoutUnverifiedEmail } from './claims.ts';
 
 /** What a verified token says. */
-export interface ProvenToken extends Claims {
+export interface ProvenToken {
   readonly realm: string;
   readonly name: string;
+  readonly claims: Claims;
   /** The claim `jti`. */
   readonly id: string | undefined;
   /** Milliseconds since 1970. 0 if the token does not say it: then it counts as older than anything. */
@@ -85,11 +87,11 @@ export class TokenRealm {
   /** Never rejects. The problem never contains the token. `wallMs`: milliseconds since 1970. */
   async verify(token: string, wallMs: number): Promise<TokenVerdict> {
     try {
-      const { payload } = await jwtVerify(token, this.#keys, {
+      const payload = await verifiedClaims(token, this.#keys, {
         issuer: this.issuer,
         audience: this.audience,
         algorithms: this.#algorithms,
-        requiredClaims: ['exp', 'iss', 'aud', this.identity],
+        requiredClaims: ['exp', 'iss', 'aud'],
         clockTolerance: skewSeconds,
         currentDate: new Date(wallMs),
       });
@@ -113,8 +115,9 @@ export class TokenRealm {
   }
 
   #principalNameIn(payload: JWTPayload): { readonly name: string } | { readonly problem: string } {
-    const subject = payload[this.identity];
+    const subject = claimOf(payload, this.identity);
     const claim = `token's claim ${this.identity}`;
+    if (subject === undefined) return { problem: `the ${claim} is missing: realm ${this.realm} requires it` };
     if (typeof subject !== 'string') return { problem: `the ${claim} is not a string: it must be a name` };
     if (this.identity === 'email' && !this.#trustsEmailIn(payload))
       return {
@@ -144,6 +147,10 @@ export class TokenRealm {
       return refused(
         `the token's claim jti must be 1 to ${limits.tokenIdBytesMax} printable ASCII characters, so that the token can be revoked`,
       );
+    if (isDeeperThan(payload, claimDepthMax))
+      return refused(
+        `the token's claims are nested more than ${claimDepthMax} levels deep: have the issuer omit them`,
+      );
     const token: ProvenToken = {
       realm: this.realm,
       name,
@@ -151,7 +158,7 @@ export class TokenRealm {
       issuedAtMs,
       // `verify` accepts a token for `skewSeconds` after `exp`, so it stays valid for that long.
       expiresAtMs: Math.min(Math.floor((exp + skewSeconds) * 1000), instantMsMax),
-      ...claimsOf(payload),
+      claims: withoutUnverifiedEmail(payload),
       verifiedWith: this.verifiedWith,
     };
     return { ok: true, token };
@@ -185,13 +192,11 @@ const problemOf = (error: unknown, { issuer, audience, realm }: TokenRealm): str
     return `${claim} is wrong: ${expectation}`;
   }
   if (error instanceof errors.JOSEAlgNotAllowed)
-    return `the token's algorithm is not allowed in ${realmLabel}`;
+    return `the token's algorithm is not allowed in ${realmLabel}: check the realm's jwt.algorithms`;
   if (error instanceof errors.JWKSNoMatchingKey)
-    return `the token names a key (kid) that ${realmLabel} does not have`;
-  if (error instanceof errors.JWKSMultipleMatchingKeys)
-    return `several keys of ${realmLabel} match the token: each key needs its own kid, and the token must name one`;
+    return `the token names a key (kid) that ${realmLabel} does not have: add the issuer's current keys to jwt.keys`;
   if (error instanceof errors.JWSSignatureVerificationFailed)
-    return `the token was not signed by a key of ${realmLabel}`;
+    return `the token was not signed by a key of ${realmLabel}: get a new token, or check the realm's jwt.keys`;
   // jose throws its own errors for problems with a token. Any other error comes from a key, which it parses on first use.
   if (!(error instanceof errors.JOSEError))
     return `the key of ${realmLabel} for this token is damaged or too short: fix the realm's keys`;

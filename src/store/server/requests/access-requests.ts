@@ -41,6 +41,7 @@ import {
   knownOlderMemberProblem,
   type KnownVersionsOptions,
 } from '../members/known-versions.ts';
+import type { PeerStatuses } from '../members/peer-statuses.ts';
 import type { GatewayEvent, GatewayRequest } from '../port.ts';
 
 export type AccessChangeRequest = Extract<
@@ -50,6 +51,7 @@ export type AccessChangeRequest = Extract<
 
 interface AccessRequestsOptions extends KnownVersionsOptions {
   readonly store: () => Store;
+  readonly statuses: Pick<PeerStatuses, 'statusOf'>;
   readonly wallMs: () => number;
   readonly filePolicies?: (() => PolicyDocument) | undefined;
 }
@@ -85,6 +87,15 @@ const versionedFeatures: readonly {
   { since: listClaimsSince, isUsedBy: hasListClaimSettings },
 ];
 
+/** The sources of variables that may be paths into nested claims, such as 'list:realm_access.roles'. */
+const claimPathsIn = ({ realms }: PolicyDocument): readonly string[] =>
+  Object.values(realms)
+    .flatMap(({ vars = {} }) => Object.values(vars))
+    .filter((source) => /^(claim|list):.*\./.test(source));
+
+/** These releases accept such a source, but find no nested claim, and so skip the denies that depend on it. */
+const releasesWithoutClaimPaths = /^0\.[0-5]\./;
+
 export class AccessRequests {
   readonly #options: AccessRequestsOptions;
   /** How many revocations had ended too early at the last `takeClockChange`. */
@@ -96,9 +107,30 @@ export class AccessRequests {
 
   /** The command for the log, or a refusal if any server may be too old for it. An unreachable server may have any version. */
   check(request: AccessChangeRequest): { readonly command: AccessCommand } | { readonly failure: Failure } {
-    const versionProblem = possiblyOlderMemberProblem(this.#options, this.#requiredVersion(request));
+    const versionProblem =
+      possiblyOlderMemberProblem(this.#options, this.#requiredVersion(request)) ??
+      this.#claimPathProblem(request);
     if (versionProblem !== undefined) return { failure: { code: 'ACCESS_REFUSED', message: versionProblem } };
     return { command: commandOf(request) };
+  }
+
+  /** 0.5 speaks the same peer protocol, so only the release in a member's status tells whether it reads paths. */
+  #claimPathProblem(request: AccessChangeRequest): string | undefined {
+    if (request.kind !== 'acl_apply') return undefined;
+    const { self, membership, statuses, store, filePolicies } = this.#options;
+    const inForce = store().access?.policies?.document ?? filePolicies?.();
+    const known = inForce === undefined ? [] : claimPathsIn(inForce);
+    const added = claimPathsIn(documentOf(request.document)).find((source) => !known.includes(source));
+    if (added === undefined) return undefined;
+    for (const { id, name } of membership.directory.current) {
+      if (id === self) continue;
+      const release = statuses.statusOf(id)?.version;
+      if (release === undefined)
+        return `${name} (member ${id}) has not reported its version, and may not support ${added}: start it, replace it if it is lost, or try another server`;
+      if (releasesWithoutClaimPaths.test(release))
+        return `${name} (member ${id}) runs ${release}, which would skip the rules that depend on ${added}: upgrade all servers first`;
+    }
+    return undefined;
   }
 
   /** The peer protocol version that all servers need for this request. */
