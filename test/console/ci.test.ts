@@ -23,6 +23,7 @@ beforeAll(async () => {
           ...ofGithub,
           name: 'shop-ci',
           repository_id: 74,
+          events: ['push', 'pull_request_target'],
           ref: 'refs/heads/main',
           environment: 'production',
         },
@@ -30,6 +31,14 @@ beforeAll(async () => {
         { ...common, provider: 'gitlab', issuer: gitlab.url, name: 'lab-ci', ref: 'refs/heads/main' },
         { ...ofGithub, ...narrow, workflow: '.github/workflows/deploy.yml' },
         { ...common, ...narrow, provider: 'gitlab', issuer: gitlab.url, workflow: '.gitlab-ci.yml' },
+        {
+          ...common,
+          provider: 'gitlab',
+          issuer: gitlab.url,
+          name: 'children',
+          ref: 'refs/heads/nested',
+          events: ['parent_pipeline'],
+        },
       ],
     };
   };
@@ -80,6 +89,8 @@ test.each([
   [{ ref_type: 'tag' }, 403],
   [{ project_path: 'fork/shop' }, 403],
   [{ pipeline_source: 'merge_request_event' }, 403],
+  [{ pipeline_source: 'parent_pipeline' }, 403],
+  [{ pipeline_source: 'parent_pipeline', ref: 'nested' }, 'console:children start'],
 ])('a GitLab job with %o gets %s', async (claims, expected) => {
   expect(await as(gitlab.sign({ ...pipeline, ...claims }))).toBe(expected);
 });
@@ -124,6 +135,12 @@ test('a new key works at once, for one fetch, and a withdrawn key stops working'
   expect(await as(github.sign(job, old))).toBe('console:shop-ci start');
   rig.aheadMs += 301_000;
   expect(await as(github.sign(job, old))).toBe(401);
+});
+
+test('an issuer may publish a key twice', async () => {
+  gitlab.keys = [...gitlab.keys, ...gitlab.keys];
+  rig.aheadMs += 301_000;
+  expect(await as(gitlab.sign(pipeline))).toBe('console:lab-ci start');
 });
 
 test('known keys outlast an outage of their issuer, for a day', async () => {

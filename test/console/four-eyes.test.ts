@@ -31,10 +31,11 @@ beforeAll(async () => {
       repository: 'acme/shop',
       roles: ['developers'],
     };
+    const ofGithub = { ...rule, events: ['push'] };
     return {
       ci: [
-        { ...rule, ref: 'refs/heads/mapped', actors: { 'Bea-Codes': 'BEA', cyborg: 'cy' } },
-        { ...rule, ref: 'refs/heads/unmapped' },
+        { ...ofGithub, ref: 'refs/heads/mapped', actors: { 'Bea-Codes': 'BEA', cyborg: 'cy' } },
+        { ...ofGithub, ref: 'refs/heads/unmapped' },
         { ...rule, ref: 'refs/heads/main', provider: 'gitlab', actors: 'same_names' },
       ],
     };
@@ -49,6 +50,7 @@ afterAll(() => rig.close());
 const github = (branch: string, actor?: string) => ({
   repository: 'acme/shop',
   ref: `refs/heads/${branch}`,
+  event_name: 'push',
   actor,
 });
 
@@ -104,9 +106,15 @@ test('with same_names, an account is the person of that name', async () => {
   expect(await answer('bea', run)).toMatch(/^gitlab:Bea .*console:bea requested this run/);
 });
 
-test('without actors, the account is shown but is not taken for a person', async () => {
-  expect(await answer('bea', await asJob(github('unmapped', 'bea')))).toBe('github:bea counts');
-});
+test.each(['bea', undefined])(
+  'without actors, a job of %s cannot start a run that needs an approval',
+  async (actor) => {
+    expect((await asJob(github('unmapped', actor))).json).toMatchObject({
+      status: 403,
+      detail: expect.stringContaining("set actors in the console's CI rule shop-ci"),
+    });
+  },
+);
 
 test.each(['bea-renamed', 'constructor', undefined])(
   'a rule with actors refuses the actor %s',

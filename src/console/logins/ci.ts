@@ -3,7 +3,8 @@
  *
  * A rule under `ci` in the settings gives matching jobs a name and roles. A job's actor is the CI account that triggered it.
  */
-import { decodeJwt, errors, jwtVerify, type JWTPayload } from 'jose';
+import { decodeJwt, errors, type JWTPayload } from 'jose';
+import { verifiedClaims } from '../../lib/tokens/index.ts';
 import type { CiActor } from '../../orchestration/plans/index.ts';
 import { accountName, canonicalName, isSegment } from '../../protocol/scopes/index.ts';
 import { fetchWith, messageWithCauses } from '../http/outgoing.ts';
@@ -85,6 +86,9 @@ const jobIn = (payload: JWTPayload, provider: CiRule['provider']): Job =>
     return typeof value === 'string' || typeof value === 'number' ? String(value) : '';
   });
 
+/** GitLab gives a child pipeline its parent's ref but not its source, so a child of a merge request's pipeline looks like a branch's own. */
+const childPipelineEvent = 'parent_pipeline';
+
 /** The rule's settings that the job does not satisfy. */
 const mismatches = (rule: CiRule, job: Job): readonly string[] => {
   const { repository, repository_id: id, ref, environment, events, workflow } = rule;
@@ -93,7 +97,7 @@ const mismatches = (rule: CiRule, job: Job): readonly string[] => {
     repository_id: id === undefined || String(id) === job.repositoryId,
     ref: ref.endsWith('*') ? job.ref.startsWith(ref.slice(0, -1)) : ref === job.ref,
     environment: environment === undefined || environment === job.environment,
-    events: events === undefined || events.includes(job.event),
+    events: events?.includes(job.event) ?? job.event !== childPipelineEvent,
     workflow: workflow === undefined || job.workflow === `${job.repository}/${workflow}@${job.ref}`,
   };
   return Object.keys(isMetBySetting).filter((setting) => !isMetBySetting[setting]);
@@ -112,7 +116,7 @@ const unmatchedText = ({
 }: Job): string =>
   isPullRequest
     ? 'jobs of merge requests and of pull_request_target cannot log in'
-    : `no rule under ci matches the repository ${repository} (id ${repositoryId}), ref ${ref} and environment ${environment || '(none)'}, with event ${event || '(none)'} and workflow ${workflow || '(none)'}`;
+    : `no rule under ci matches the repository ${repository} (id ${repositoryId}), ref ${ref} and environment ${environment || '(none)'}, with event ${event || '(none)'} and workflow ${workflow || '(none)'}${event === childPipelineEvent ? `; a child pipeline matches only a rule whose events list ${childPipelineEvent}` : ''}`;
 
 /** The name of the person who owns a CI account, according to a rule's `actors`. Undefined if the account is not listed there. */
 const personOf = (actor: string, actors: NonNullable<CiRule['actors']>): string | undefined => {
@@ -125,11 +129,11 @@ const personOf = (actor: string, actors: NonNullable<CiRule['actors']>): string 
 
 /**
  * If the rule has `actors`, the person who triggered a job may not approve its runs. An actor who cannot be mapped to a person would escape
- * that restriction, and is therefore refused.
+ * that restriction, and is therefore refused. Without `actors`, the servers refuse to start a run to which the restriction applies.
  */
-const actorOf = ({ name, provider, actors }: CiRule, { actor }: Job): CiActor | undefined => {
-  const account = `${provider}:${actor}`;
-  if (actors === undefined) return actor === '' ? undefined : { account };
+const actorOf = ({ name, provider, actors }: CiRule, { actor }: Job): CiActor => {
+  const account = `${provider}:${actor || '(none)'}`;
+  if (actors === undefined) return { account };
   const person = personOf(actor, actors);
   if (person !== undefined && isSegment(person)) return { account, person };
   throw new HttpError(
@@ -178,7 +182,7 @@ export class CiTokens {
       if (rule === undefined) throw new HttpError(403, unmatchedText(jobIn(payload, firstRule.provider)));
       const actor = actorOf(rule, jobIn(payload, rule.provider));
       const validUntilMs = ((payload.exp ?? 0) + skewSeconds) * 1000;
-      return { name: rule.name, roles: rule.roles, validUntilMs, ...(actor && { actor }) };
+      return { name: rule.name, roles: rule.roles, validUntilMs, actor };
     } catch (error) {
       const relevantRules = rule === undefined ? rules : [rule];
       this.#logRefusal(relevantRules, payload, messageWithCauses(error));
@@ -204,7 +208,7 @@ export class CiTokens {
   async #verifyJwt(token: string, issuer: string, keys: IssuerKeys): Promise<JWTPayload> {
     const { url } = this.#settings;
     try {
-      const { payload } = await jwtVerify(token, keys.keyFor, {
+      return await verifiedClaims(token, keys.keyFor, {
         issuer,
         audience: [url, `${url}/`],
         algorithms: ['RS256', 'ES256'],
@@ -212,7 +216,6 @@ export class CiTokens {
         clockTolerance: skewSeconds,
         currentDate: new Date(this.#now()),
       });
-      return payload;
     } catch (error) {
       if (error instanceof HttpError) throw error;
       if (error instanceof errors.JWTExpired)

@@ -12,6 +12,7 @@ import { FuturestoreError, resolveTo, type Future, type Operation } from '../../
 import { publicationKey, requestKey, type ParsedRequestKey } from '../../../protocol/keys/index.ts';
 import { decodeAuthor, planOfRunId } from '../../../protocol/scopes/index.ts';
 import {
+  approvalRuleOf,
   awaitsRecord,
   cancellationRecord,
   ciActorOf,
@@ -33,7 +34,7 @@ import {
   runPreview,
   writePlanResult,
 } from '../../plans/index.ts';
-import type { PlanRequest, PlanRun, RequestAnswer, RunRequest } from '../../plans/index.ts';
+import type { CiActor, PlanRequest, PlanRun, RequestAnswer, RunRequest } from '../../plans/index.ts';
 import { refused, type Refused, type RunSource } from '../../schedules/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { isSettled } from '../runs/run-index.ts';
@@ -191,7 +192,9 @@ function* decideRun(context: JobContext, submission: Authenticated<RunRequest>):
     atMs,
     windowMs: request.windowMs,
     isPreview,
-    authorize: (run) => checkOrderRights(context, submission, publication, { run, id }),
+    authorize: (run) =>
+      checkOrderRights(context, submission, publication, { run, id }) ??
+      (isPreview ? undefined : checkCiActor(parsedKey, ciActor, run)),
   });
   if ('refusal' in prepared) return prepared;
   assert(prepared.run.publication !== undefined, `run ${id} would not name its publication`);
@@ -199,6 +202,20 @@ function* decideRun(context: JobContext, submission: Authenticated<RunRequest>):
   const operations = [unchangedGuard(publication), ...prepared.operations];
   return { run: id, write: { operations, actors: [publisher] } };
 }
+
+/** An approval can exclude the person who triggered a CI job only if the job's rule says who that is. */
+const checkCiActor = (
+  { plan, name }: ParsedRequestKey,
+  ciActor: CiActor | undefined,
+  run: PlanRun,
+): Refused | undefined => {
+  if (ciActor === undefined || ciActor.person !== undefined) return undefined;
+  if (!run.plan.steps.some((step) => approvalRuleOf(step)?.requesterMayAnswer === false)) return undefined;
+  return refused(
+    'not_permitted',
+    `${plan} needs an approval, which ${ciActor.account} could give to their own run: set actors in the console's CI rule ${name}`,
+  );
+};
 
 /** An operation that changes nothing, but fails the whole write if the plan was withdrawn or replaced since it was read. */
 const unchangedGuard = (publication: Future): Operation => ({
