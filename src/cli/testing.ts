@@ -12,7 +12,7 @@ import { checkArguments, connectWithProfile, is } from '../client/index.ts';
 import { isObject } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import { administratorName, roleRules, type PolicyDocument } from '../protocol/scopes/index.ts';
-import { compileFileOrThrow } from './access/policy-sources.ts';
+import { readCheckedPolicies } from './daemons/policy-file-checks.ts';
 import { initCluster, issueAgentCertificate, portStride, serversMax } from './cluster/cluster-directory.ts';
 import { launchWithNodeOptions, thisMachine } from './cluster/dev-machine.ts';
 import { launchServer, readServers, whenReady } from './cluster/dev.ts';
@@ -87,7 +87,7 @@ const writePolicy = (file: string, policy: Partial<PolicyDocument> | string): vo
     throw invalid("policy is not a policy document: pass a file's content, not its path");
   const defaults = parse(readTextFile(file)) as PolicyDocument;
   writeFileSync(file, stringify({ ...defaults, ...sections }));
-  const { realms, policies, bindings } = compileFileOrThrow(file).document;
+  const { realms, policies, bindings } = readCheckedPolicies(file).document;
   const withAdministrator: PolicyDocument = {
     realms: { ...defaults.realms, ...realms },
     policies: { ...policies, 'test-admin': roleRules.admin },

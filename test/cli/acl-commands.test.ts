@@ -143,16 +143,6 @@ describe('acl apply', () => {
     expect(options).toMatchObject({ ifRevision: 12, force: false });
   });
 
-  test('applies a binding that makes a whole realm administrators, with a warning', async () => {
-    const wide = join(directory.path, 'cluster', 'wide.yaml');
-    writeFileSync(wide, readFileSync(file, 'utf8').replace('principal: admin, ', ''));
-    const outcome = await runCommand(['acl', 'apply', wide], {
-      client: { ...access(state), applyPolicies: changed },
-    });
-    expect(outcome.code).toBe(0);
-    expect(outcome.stderr).toContain('gives everyone in the realm agents the policy admin');
-  });
-
   test('is refused with a stale --if-revision', async () => {
     const applyPolicies = () =>
       Promise.reject(new FuturestoreError('PRECONDITION_FAILED', 'at revision 12, not 11'));

@@ -303,21 +303,20 @@ describe('check-config', () => {
     );
     const policies = readFileSync(at('policy.yaml'), 'utf8').replace(
       'policies: [agent]',
-      'policies: [admin]',
+      'principal: ann, policies: [admin]',
     );
     writeFileSync(at('unbound.yaml'), policies);
     expect((await check('unbound.yaml')).stdout).toContain('warning: the policy agent is unused');
   });
 
-  test('warns of a binding that makes a whole realm administrators', async () => {
+  test('refuses a binding that makes a whole realm administrators, unless it is forced', async () => {
     const policies = readFileSync(at('policy.yaml'), 'utf8');
     expect((await check('policy.yaml')).stdout).not.toContain('warning');
     writeFileSync(at('wide.yaml'), policies.replace('principal: admin, ', ''));
-    const { code, stdout } = await check('wide.yaml');
-    expect(code).toBe(0);
-    expect(stdout).toMatch(
-      /warning: bindings\[1\] gives everyone in the realm agents the policy admin, .*acl\.change/,
-    );
+    const { code, stderr } = await check('wide.yaml');
+    expect(code).not.toBe(0);
+    expect(stderr).toMatch(/bindings\[1\]: gives everyone in the realm agents the policy admin, .*--force/);
+    expect(await check('wide.yaml', '--force')).toMatchObject({ code: 0, stderr: '' });
   });
 
   test.each(['net', 'token'])('says that a %s does not exist', async (kind) => {

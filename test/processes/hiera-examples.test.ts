@@ -130,7 +130,10 @@ describe.skipIf(missing !== undefined)('a real Puppet server', () => {
     copyFileSync(site.authorities, cluster.path('puppet-ca.pem'));
     const policy = parseDocument(readFileSync(cluster.path('policy.yaml'), 'utf8'));
     policy.setIn(['realms', 'puppet'], { tls: { issuer: 'puppet-ca.pem', identity: 'cn' } });
-    policy.addIn(['bindings'], policy.createNode({ realm: 'puppet', policies: ['admin'] }));
+    policy.addIn(
+      ['bindings'],
+      policy.createNode({ realm: 'puppet', principal: site.certname, policies: ['admin'] }),
+    );
     writeFileSync(cluster.path('policy.yaml'), policy.toString());
     cluster.startServer(1);
     await cluster.ready();

@@ -64,6 +64,7 @@ describe('a test cluster leaves no file or process behind', () => {
     [{ servers: 0 }, 'servers is 0'],
     [{ policy: 'policy.yaml' }, 'not its path'],
     [{ policy: 'bindings: [{ policies: [missing] }]' }, 'missing'],
+    [{ policy: 'bindings: [{ policies: [admin] }]' }, 'gives everyone in the realm agents'],
   ])('when it refuses %j', async (options, message) => {
     const user = await startUser(options);
     expect(user.firstLine).toContain(message);

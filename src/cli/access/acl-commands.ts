@@ -10,7 +10,6 @@ import { stringify } from 'yaml';
 import type { AccessState } from '../../protocol/index.ts';
 import {
   canonicalJson,
-  wideBindingWarnings,
   policiesDifferStart,
   policyChanges,
   upgradedPolicies,
@@ -30,19 +29,14 @@ import {
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { escapeForTerminal } from '../command/output.ts';
+import { readCheckedPolicies } from '../daemons/policy-file-checks.ts';
 import { readRawPolicyDocument, readServerConfiguration, readText } from '../daemons/server-files.ts';
 import { askServer } from './recovery-requests.ts';
 import { upgradedFile } from './policy-file-edits.ts';
 import { check, test } from './acl-decisions.ts';
 import type { CheckOptions } from './acl-decisions.ts';
 import { addRevocationCommands } from './acl-revocations.ts';
-import {
-  appliedDocumentOf,
-  compileFileOrThrow,
-  parsedDocument,
-  readFileToApply,
-  readPolicyFile,
-} from './policy-sources.ts';
+import { appliedDocumentOf, parsedDocument, readFileToApply } from './policy-sources.ts';
 import type { PolicySource } from './policy-sources.ts';
 
 const abbreviated = (part: unknown): string => {
@@ -79,17 +73,9 @@ const changesTo = (
   return policyChanges(emptyDocument, after);
 };
 
-const warnOfWideBindings = ({ stderr }: CommandEnvironment, document: PolicyDocument): void => {
-  for (const warning of wideBindingWarnings(document))
-    stderr.write(`futurestore: ${escapeForTerminal(warning)}\n`);
-};
-
 const diff = async (environment: CommandEnvironment, file: string, options: ClientOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const after = readPolicyFile(file);
-  // Compiled only to report mistakes before connecting.
-  compileFileOrThrow(file);
-  warnOfWideBindings(environment, after);
+  const after = readCheckedPolicies(file).document;
   await withClient(environment, options, async (client) => {
     const state = await client.access({ timeoutMs });
     const changes = changesTo(environment, state, after);
@@ -111,9 +97,6 @@ const apply = async (environment: CommandEnvironment, file: string, options: App
   const expectedRevision =
     options.ifRevision === undefined ? undefined : wholeNumber('--if-revision', options.ifRevision, 0);
   const after = readFileToApply(file);
-  // Compiled only to report mistakes before connecting.
-  compileFileOrThrow(file);
-  warnOfWideBindings(environment, after);
   await withClient(environment, options, async (client) => {
     const state = await client.access({ timeoutMs });
     const changes = changesTo(environment, state, after);
@@ -155,16 +138,15 @@ const repeatWarning = async (
 interface RecoverOptions {
   readonly config: string;
   readonly check?: true;
+  readonly force?: true;
   readonly json?: true;
 }
 
 /** Makes the local server apply its policy file, which works even if the applied policies lock everyone out. `--check` only compares. */
 const recover = async (environment: CommandEnvironment, options: RecoverOptions): Promise<void> => {
   const configuration = readServerConfiguration(resolve(environment.workingDirectory, options.config));
-  const { changes, revision } = await askServer(
-    configuration,
-    options.check === true ? 'compare' : 'recover',
-  );
+  const action = options.force === true ? 'force' : 'recover';
+  const { changes, revision } = await askServer(configuration, options.check === true ? 'compare' : action);
   const file = escapeForTerminal(configuration.policyFile);
   const wasApplied = revision !== undefined;
   const isFileOverridden = !wasApplied && changes.length > 0;
@@ -280,13 +262,14 @@ export const addAclCommands = (program: Command, environment: CommandEnvironment
     .description("replace the cluster's policies")
     .argument('<file>', 'the policy file')
     .option('--if-revision <n>', 'only if the policies have this revision (default: the current one)')
-    .option('--force', 'apply even if you would lose permission to change policies')
+    .option('--force', 'apply even if you would be locked out, or a whole realm would be administrators')
     .action((file: string, options: ApplyOptions) => apply(environment, file, options));
   acl
     .command('recover')
     .description("apply a server's policy file to the cluster; run it on that server, no profile needed")
     .option('--config <file>', "the server's configuration", '/etc/futurestore/server.yaml')
     .option('--check', 'only print how the applied policies differ from the file')
+    .option('--force', 'apply even if a whole realm would be administrators')
     .option('--json', 'print JSON')
     .action((options: RecoverOptions) => recover(environment, options));
   withPolicyOption(clientCommand(acl, 'upgrade'))

@@ -2,12 +2,13 @@
 import { isAbsolute } from 'node:path';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { AccessState } from '../../protocol/index.ts';
-import { PolicyError, bindingNameProblems, compilePolicies } from '../../protocol/scopes/index.ts';
+import { PolicyError, compilePolicies } from '../../protocol/scopes/index.ts';
 import type { Policies, PolicyDocument } from '../../protocol/scopes/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import { failure, timeoutOf, withClient } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { readRawPolicyDocument, policyFileError, readPolicyDocument } from '../daemons/server-files.ts';
+import { readCheckedPolicies } from '../daemons/policy-file-checks.ts';
+import { readRawPolicyDocument } from '../daemons/server-files.ts';
 
 export interface PolicySource extends ClientOptions {
   /** A policy file instead of the cluster's policies. */
@@ -35,26 +36,9 @@ const compileOrThrow = async (document: PolicyDocument, what: string): Promise<P
   }
 };
 
-export const readPolicyFile = (file: string): PolicyDocument => {
-  const document = readPolicyDocument(file);
-  const problems = bindingNameProblems(document);
-  if (problems.length > 0) throw policyFileError(new PolicyError(problems), file);
-  return document;
-};
-
-export const compileFileOrThrow = (file: string): Policies => {
-  const document = readPolicyFile(file);
-  try {
-    return compilePolicies(document);
-  } catch (error) {
-    if (error instanceof PolicyError) throw policyFileError(error, file);
-    throw error;
-  }
-};
-
 /** Reads a policy file for the whole cluster. It refuses a relative `crl` path, which would mean something else on each server. */
 export const readFileToApply = (file: string): PolicyDocument => {
-  const document = readPolicyFile(file);
+  const { document } = readCheckedPolicies(file);
   for (const [name, { tls }] of Object.entries(readRawPolicyDocument(file).realms)) {
     if (tls?.crl === undefined || isAbsolute(tls.crl)) continue;
     throw new FuturestoreError(
@@ -70,7 +54,7 @@ export const policiesFor = async (
   environment: CommandEnvironment,
   options: PolicySource,
 ): Promise<Policies> => {
-  if (options.policy !== undefined) return compileFileOrThrow(options.policy);
+  if (options.policy !== undefined) return readCheckedPolicies(options.policy);
   const timeoutMs = await timeoutOf(options);
   let state: AccessState | undefined;
   await withClient(environment, options, async (client) => {

@@ -12,7 +12,9 @@ import type { ServerConfiguration } from '../configuration/server-configuration.
 import { readBytes } from '../daemons/server-files.ts';
 import type { PolicyFileKeeper, Recovery } from '../daemons/policy-file-keeper.ts';
 
-export type RecoveryAction = 'compare' | 'recover';
+/** 'force' is 'recover' with `--force`. */
+const actions = ['compare', 'recover', 'force'] as const;
+export type RecoveryAction = (typeof actions)[number];
 
 const signatureValidMs = 60_000;
 /** Longer than the server takes to give up. */
@@ -38,10 +40,10 @@ const isSigned = (configuration: ServerConfiguration, path: string, authorizatio
 /** The server's side. */
 export const recoveryActions = (
   configuration: ServerConfiguration,
-  keeper: Pick<PolicyFileKeeper, RecoveryAction>,
+  keeper: Pick<PolicyFileKeeper, 'compare' | 'recover'>,
 ): NonNullable<StartMemberOptions['adminActions']> =>
   new Map(
-    (['compare', 'recover'] as const).map((action) => [
+    actions.map((action) => [
       pathOf(action),
       async (authorization) => {
         if (!isSigned(configuration, pathOf(action), authorization)) {
@@ -50,7 +52,9 @@ export const recoveryActions = (
           return { status: 403, body: { failure: { code: 'ACCESS_REFUSED', message } } };
         }
         try {
-          return { status: 200, body: await keeper[action]() };
+          const body =
+            action === 'compare' ? keeper.compare() : await keeper.recover({ force: action === 'force' });
+          return { status: 200, body };
         } catch (error) {
           if (!(error instanceof FuturestoreError)) throw error;
           return { status: 409, body: { failure: { code: error.code, message: error.message } } };

@@ -3,19 +3,14 @@
  * warns if the file differs from the applied policies, and applies the file for `futurestore acl recover`.
  */
 import { errorMessage } from '../../lib/values/index.ts';
-import {
-  policyChanges,
-  canonicalJson,
-  bindingNameProblems,
-  PolicyError,
-  wideBindingWarnings,
-} from '../../protocol/scopes/index.ts';
+import { policyChanges, canonicalJson } from '../../protocol/scopes/index.ts';
 import type { PolicyChange, PolicyDocument } from '../../protocol/scopes/index.ts';
 import { FuturestoreError, type AnswerBody } from '../../protocol/index.ts';
 import { fileReader, type RunningMember } from '../../store/index.ts';
 import { shellWord } from '../command/output.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
-import { policyFileError, readCompiledPolicies, readText } from './server-files.ts';
+import { readCheckedPolicies, refuseWideBindings } from './policy-file-checks.ts';
+import { readText } from './server-files.ts';
 import { driftWarningStart } from '../access/drift.ts';
 
 /** The first line of a file that configuration management writes. The second form is that of older Puppet modules. */
@@ -59,25 +54,16 @@ export class PolicyFileKeeper {
 
   /** Attaches to the running server as a gateway without clients, to learn of applied policies and to submit requests. */
   watch(member: Member): void {
-    this.#setApplied(member.status().policies);
+    this.#applied = member.status().policies;
     this.#port = member.attachGateway({
       connections: 0,
       deliver: (events) => {
         for (const event of events) {
-          if (event.kind === 'access') this.#setApplied(event.document);
+          if (event.kind === 'access') this.#applied = event.document;
           else if (event.kind === 'answer') this.#answerCallbacks.get(event.request)?.(event.body);
         }
       },
     });
-  }
-
-  #setApplied(document: PolicyDocument | undefined): void {
-    const before = this.#applied;
-    this.#applied = document;
-    if (document === undefined || document === before) return;
-    const known = before === undefined ? [] : wideBindingWarnings(before);
-    for (const warning of wideBindingWarnings(document))
-      if (!known.includes(warning)) this.#logger.warn({}, `the applied policies: ${warning}`);
   }
 
   /**
@@ -123,10 +109,15 @@ export class PolicyFileKeeper {
   }
 
   /** Applies the file to the whole cluster, whatever the current policies allow. Revocations stay. */
-  async recover(): Promise<Recovery> {
+  async recover({ force }: { readonly force: boolean }): Promise<Recovery> {
     const document = this.#readFile();
     const changes = this.#changesTo(document);
     const port = this.#requirePort();
+    if (!force)
+      refuseWideBindings(this.#configuration.policyFile, document, {
+        ifIntended: 'use --force',
+        inForce: this.#applied,
+      });
     const server = { realm: 'server', name: this.#configuration.self.name };
     this.#lastRequestId += 1;
     const request = this.#lastRequestId;
@@ -158,11 +149,7 @@ export class PolicyFileKeeper {
   }
 
   #readFile(): PolicyDocument {
-    const { policyFile } = this.#configuration;
-    const { document } = readCompiledPolicies(policyFile);
-    const problems = bindingNameProblems(document);
-    if (problems.length > 0) throw policyFileError(new PolicyError(problems), policyFile);
-    return document;
+    return readCheckedPolicies(this.#configuration.policyFile).document;
   }
 
   #changesTo(document: PolicyDocument): readonly PolicyChange[] {

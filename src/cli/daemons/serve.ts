@@ -6,9 +6,9 @@ import { setV8Flags } from '../../lib/garbage/index.ts';
 import { whenAborted } from '../../lib/waiting/index.ts';
 import type { Supervisor } from '../../orchestration/orchestrator/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { bindingNameProblems, wideBindingWarnings } from '../../protocol/scopes/index.ts';
 import { fileReader, filePollMs, startMember } from '../../store/index.ts';
 import type { RunningMember } from '../../store/index.ts';
+import { checkPolicyFileAtStart } from './policy-file-checks.ts';
 import { PolicyFileKeeper } from './policy-file-keeper.ts';
 import { recoveryActions } from '../access/recovery-requests.ts';
 import { checkAtStart } from './certificate-flaws.ts';
@@ -16,7 +16,7 @@ import { CertificateReload, certificatesOf, type LoadedCertificates } from './ce
 import { formatHostAndPort } from '../configuration/scalars.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import type { GatewayWorkerData } from './gateway-thread.ts';
-import { writeHasDataMarkers, refuseIfDataIsMissing } from './data-marks.ts';
+import { isEmptyDataDirectory, writeHasDataMarkers, refuseIfDataIsMissing } from './data-marks.ts';
 import { openStandardOutput } from './log-output.ts';
 import { ThreadLogs } from './log-threads.ts';
 import { createLogger, removedText } from './logger.ts';
@@ -240,11 +240,6 @@ export const serve = async (
   const logOutput = openStandardOutput(configuration.self.name);
   const logger = createLogger(logOptionsOf(configuration), logOutput);
   const threadLogs = new ThreadLogs(logOptionsOf(configuration), logOutput);
-  // Invalid names in the policy file's bindings cause only a warning, because the first release accepted them.
-  for (const { place, problem } of bindingNameProblems(files.policies.document))
-    logger.warn({ place }, `${configuration.policyFile}: ${place}: ${problem}`);
-  for (const warning of wideBindingWarnings(files.policies.document))
-    logger.warn({}, `${configuration.policyFile}: ${warning}`);
   const fatalErrors = new FatalErrorHandler(logger);
   process.on('uncaughtException', fatalErrors.handle);
   process.on('unhandledRejection', fatalErrors.handle);
@@ -276,6 +271,8 @@ export const serve = async (
     // Refuse an empty data directory if a marker file or a backup shows that this server once had data.
     refuseIfDataIsMissing(configuration);
     await dataLoss.refuseIfBackedUp();
+    const isFounding = !join && !configuration.join && isEmptyDataDirectory(configuration.dataDirectory);
+    checkPolicyFileAtStart(configuration.policyFile, files.policies.document, isFounding, logger);
     await backups?.load();
     member = await startMember({
       settings: configuration,

@@ -56,6 +56,10 @@ const revokedNameAdvice =
 const passThroughAdvice =
   'let the proxy pass TCP through (nginx: "stream" instead of "http"), as the load balancer guide shows';
 
+/** `hasAdvice` keeps the command from adding its usual advice about the profile's certificate. */
+const withOwnAdvice = <Refusal extends FuturestoreError>(error: Refusal): Refusal =>
+  Object.assign(error, { hasAdvice: true });
+
 /** A client without a token always has a certificate. */
 function missingCertificate(detail: string, token: TokenSource | undefined): LinkProblem {
   const dropped = `a proxy that terminates TLS has dropped it; ${passThroughAdvice}`;
@@ -63,9 +67,7 @@ function missingCertificate(detail: string, token: TokenSource | undefined): Lin
     token === undefined
       ? `this client's certificate did not reach the server, so ${dropped}`
       : `the server accepts no tokens, and has received no certificate: set "cert" and "key". If they are set, ${dropped}`;
-  // `hasAdvice` keeps the command from adding its usual advice about the profile's files.
-  const error = Object.assign(new IdentityRefusedError(`${detail}: ${advice}`), { hasAdvice: true });
-  return { verdict: 'refused', error };
+  return { verdict: 'refused', error: withOwnAdvice(new IdentityRefusedError(`${detail}: ${advice}`)) };
 }
 
 /** `failure` is set if the socket failed. Otherwise `code` and `reason` are those of the WebSocket close. */
@@ -83,7 +85,7 @@ export function problemOfClose(
   const hasFixedToken = typeof token === 'string';
   if (code === closeCodes.authenticationExpired && hasFixedToken) {
     const text = `${endpoint} closed the connection (${detail}): this client has no other token; pass a newer token, or a function that returns one`;
-    return { verdict: 'fatal', error: new FuturestoreError('UNAUTHENTICATED', text) };
+    return { verdict: 'fatal', error: withOwnAdvice(new FuturestoreError('UNAUTHENTICATED', text)) };
   }
   if (mayReconnect(code)) {
     const text = `${endpoint} closed the connection (${detail})`;
@@ -95,6 +97,11 @@ export function problemOfClose(
   }
   if (code === closeCodes.unauthenticated && reason.includes(missingCertificateTexts.atHello))
     return missingCertificate(`${endpoint} closed the connection (${String(code)})`, token);
+  // The server's reason says what is wrong with the token, or with a certificate beside it. Other servers may accept the token.
+  if (code === closeCodes.unauthenticated && token !== undefined) {
+    const text = `${endpoint} does not accept this client's identity (${detail})`;
+    return { verdict: 'refused', error: withOwnAdvice(new IdentityRefusedError(text)) };
+  }
   const isNameRevoked = code === closeCodes.revoked && reason === revokedNameText;
   const advice = isNameRevoked
     ? revokedNameAdvice

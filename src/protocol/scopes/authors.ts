@@ -11,7 +11,8 @@ import type { BindingDocument, PolicyDocument } from './document.ts';
 import { compilePolicies } from './policies.ts';
 import type { Credential } from './revocations.ts';
 import type { Policies, Principal, Scope } from './scope.ts';
-import { parseVariableSource, type VariableSource } from './variable-sources.ts';
+import { recordedValues, type RecordedClaims } from './token-claims.ts';
+import { parseVariableSource } from './variable-sources.ts';
 
 export interface Author {
   readonly realm: string;
@@ -20,12 +21,9 @@ export interface Author {
    * All claims of the token and extensions of the certificate, not only today's variables: later policies may use others. Absent if they
    * are unknown, because an older server accepted the write.
    */
-  readonly attributes?: {
-    readonly claims: Readonly<Record<string, string>>;
+  readonly attributes?: RecordedClaims & {
     /** By OID. */
     readonly extensions: Readonly<Record<string, string>>;
-    /** The claims that are lists. Absent if they are unknown, because an older server accepted the write. */
-    readonly lists?: Readonly<Record<string, readonly string[]>>;
   };
   /** What revocations are compared with. Absent unless `keepsCredential` holds for the write, or if a server before 0.6 accepted it. */
   readonly credential?: Pick<Credential, 'certificate' | 'token'>;
@@ -67,16 +65,6 @@ export const decodeAuthor = (text: string): Author => JSON.parse(text) as Author
 const ownProperty = <T>(values: Readonly<Record<string, T>> = {}, key: string): T | undefined =>
   Object.hasOwn(values, key) ? values[key] : undefined;
 
-type Attributes = NonNullable<Author['attributes']>;
-
-/** A claim with a single value is treated as a list of one. */
-const claimAsList = ({ lists, claims }: Attributes, claim: string): readonly string[] => {
-  const list = ownProperty(lists, claim);
-  if (list !== undefined) return list;
-  const value = ownProperty(claims, claim);
-  return value === undefined ? [] : [value];
-};
-
 /** The author with the variables of these policies. For example, `vars: { team: 'claim:department' }` sets `team` to that claim. */
 export const principalOf = ({ document }: Policies, { realm, name, attributes }: Author): Principal => {
   if (attributes === undefined) return { realm, name };
@@ -88,13 +76,14 @@ export const principalOf = ({ document }: Policies, { realm, name, attributes }:
     if (source.kind === 'list') {
       // Keep only the values that a binding tests, because the principal goes into the log with each write of a run.
       const testedValues = new Set(document.bindings.map(({ where }) => ownProperty(where, variable)));
-      lists.push([variable, claimAsList(attributes, source.name).filter((item) => testedValues.has(item))]);
+      const values = recordedValues(attributes, source) ?? [];
+      lists.push([variable, values.filter((item) => testedValues.has(item))]);
       continue;
     }
     const value =
       source.kind === 'extension'
         ? ownProperty(attributes.extensions, source.oid)
-        : ownProperty(attributes.claims, source.name);
+        : recordedValues(attributes, source)?.[0];
     if (value !== undefined) variables.push([variable, value]);
   }
   return {
@@ -105,47 +94,39 @@ export const principalOf = ({ document }: Policies, { realm, name, attributes }:
   };
 };
 
-type SourceKind = VariableSource['kind'];
+/** The variables of the author's realm whose values an older server has not recorded, or whose claims have an unexpected form. */
+const unknownVariablesOf = ({ document }: Policies, { realm, attributes }: Author): readonly string[] =>
+  Object.entries(document.realms[realm]?.vars ?? {}).flatMap(([variable, sourceText]) => {
+    const source = parseVariableSource(sourceText);
+    if (source === undefined || source.kind === 'name') return [];
+    if (attributes === undefined) return [variable];
+    return source.kind === 'extension' || recordedValues(attributes, source) !== undefined ? [] : [variable];
+  });
 
-/** Constants, because the cache below compares these arrays by identity. */
-const noneUnknown: readonly SourceKind[] = [];
-const listsUnknown: readonly SourceKind[] = ['list'];
-const allUnknown: readonly SourceKind[] = ['extension', 'claim', 'list'];
-
-/** The kinds of attributes that were not recorded for this author, because an older server accepted the write. */
-const unknownKindsOf = ({ attributes }: Author): readonly SourceKind[] => {
-  if (attributes === undefined) return allUnknown;
-  return attributes.lists === undefined ? listsUnknown : noneUnknown;
-};
-
-const isOfKind = (sourceText: string, kinds: readonly SourceKind[]): boolean => {
-  const source = parseVariableSource(sourceText);
-  return source !== undefined && kinds.includes(source.kind);
-};
-
-/** Whether the author's realm has a variable whose value was not recorded. */
-export const hasUnknownVariables = ({ document }: Policies, author: Author): boolean =>
-  Object.values(document.realms[author.realm]?.vars ?? {}).some((source) =>
-    isOfKind(source, unknownKindsOf(author)),
-  );
+export const hasUnknownVariables = (policies: Policies, author: Author): boolean =>
+  unknownVariablesOf(policies, author).length > 0;
 
 /** What the author may do. A binding that depends on an unknown attribute allows nothing, but its denies apply. */
 export const scopeOf = (policies: Policies, author: Author): Scope => {
-  const effectivePolicies = hasUnknownVariables(policies, author)
-    ? compileWithPossibleDenies(policies, unknownKindsOf(author))
-    : policies;
+  const unknown = unknownVariablesOf(policies, author);
+  const effectivePolicies =
+    unknown.length > 0 ? compileWithPossibleDenies(policies, author.realm, unknown) : policies;
   return effectivePolicies.scopeFor(principalOf(policies, author));
 };
 
-const possibleDeniesCache = new WeakMap<Policies, Map<readonly SourceKind[], Policies>>();
+/** The inner key is the realm and its unknown variables, none of which has a space. */
+const possibleDeniesCache = new WeakMap<Policies, Map<string, Policies>>();
 
-const compileWithPossibleDenies = (policies: Policies, unknownKinds: readonly SourceKind[]): Policies => {
-  const byKinds = possibleDeniesCache.get(policies) ?? new Map<readonly SourceKind[], Policies>();
-  const cached = byKinds.get(unknownKinds);
-  if (cached !== undefined) return cached;
-  const compiled = compilePolicies(withPossibleDenies(policies.document, unknownKinds));
-  byKinds.set(unknownKinds, compiled);
-  possibleDeniesCache.set(policies, byKinds);
+const compileWithPossibleDenies = (
+  policies: Policies,
+  realm: string,
+  unknown: readonly string[],
+): Policies => {
+  const cache = possibleDeniesCache.get(policies) ?? new Map<string, Policies>();
+  const key = [realm, ...unknown].join(' ');
+  const compiled = cache.get(key) ?? compilePolicies(withPossibleDenies(policies.document, realm, unknown));
+  cache.set(key, compiled);
+  possibleDeniesCache.set(policies, cache);
   return compiled;
 };
 
@@ -158,7 +139,8 @@ const compileWithPossibleDenies = (policies: Policies, unknownKinds: readonly So
  */
 const withPossibleDenies = (
   document: PolicyDocument,
-  unknownKinds: readonly SourceKind[],
+  realm: string,
+  unknown: readonly string[],
 ): PolicyDocument => {
   const policies = { ...document.policies };
   const addDeniesOnlyPolicy = (policy: string): string => {
@@ -169,22 +151,18 @@ const withPossibleDenies = (
     return name;
   };
   const copies: BindingDocument[] = [];
+  const vars = document.realms[realm]?.vars ?? {};
   for (const { where = {}, ...binding } of document.bindings) {
+    if (binding.realm !== undefined && binding.realm !== realm) continue;
     const conditions = Object.entries(where);
-    // Each realm gets its own copy, because realms can take the same variable from different attributes.
-    for (const [realm, { vars = {} }] of Object.entries(document.realms)) {
-      if (binding.realm !== undefined && binding.realm !== realm) continue;
-      // A binding never applies in a realm that lacks one of its variables.
-      if (conditions.some(([variable]) => !Object.hasOwn(vars, variable))) continue;
-      const knownConditions = conditions.filter(
-        ([variable]) => !isOfKind(vars[variable] ?? '', unknownKinds),
-      );
-      if (knownConditions.length === conditions.length) continue;
-      const copy = { ...binding, realm, policies: binding.policies.map(addDeniesOnlyPolicy) };
-      copies.push(
-        knownConditions.length === 0 ? copy : { ...copy, where: Object.fromEntries(knownConditions) },
-      );
-    }
+    // A binding never applies in a realm that lacks one of its variables.
+    if (conditions.some(([variable]) => !Object.hasOwn(vars, variable))) continue;
+    const knownConditions = conditions.filter(([variable]) => !unknown.includes(variable));
+    if (knownConditions.length === conditions.length) continue;
+    const copy = { ...binding, realm, policies: binding.policies.map(addDeniesOnlyPolicy) };
+    copies.push(
+      knownConditions.length === 0 ? copy : { ...copy, where: Object.fromEntries(knownConditions) },
+    );
   }
   return { ...document, policies, bindings: [...document.bindings, ...copies] };
 };

@@ -462,6 +462,7 @@ export class Components {
         raft: this.#parts.raft,
       }),
       access: new AccessRequests({
+        statuses: this.peerStatuses,
         self: self.id,
         membership,
         store,

@@ -28,7 +28,8 @@ realms:
 policies:
   all: [{ allow: ['*'], on: '**' }, { allow: [acl.get] }]
 bindings:
-  - { realm: agents, policies: [all] }
+  - { realm: agents, principal: admin, policies: [all] }
+  - { realm: agents, principal: node, policies: [all] }
 `;
 
 export interface Parameters {

@@ -8,6 +8,7 @@ import { Table, escapeForTerminal } from '../../command/output.ts';
 import { fileKinds } from './findings.ts';
 import type { FileKind, FileToCheck, Findings } from './findings.ts';
 import { recognise } from './file-kinds.ts';
+import { readServerConfiguration } from '../../daemons/server-files.ts';
 import { checkProfile, checkServer } from './settings-check.ts';
 import { checkExpectations, checkPolicy } from './policy-check.ts';
 import {
@@ -21,13 +22,17 @@ import { checkNet, checkSnapshot } from './data-check.ts';
 
 interface CheckOptions {
   readonly kind?: FileKind;
+  readonly force?: true;
   readonly json?: true;
 }
 
 const check = async (kind: FileKind, target: FileToCheck): Promise<Findings> => {
   switch (kind) {
-    case 'server':
-      return checkServer(target);
+    case 'server': {
+      const findings = await checkServer(target);
+      checkPolicy({ ...target, file: readServerConfiguration(target.file).policyFile });
+      return findings;
+    }
     case 'console':
       // Imported on demand: it loads the whole console, which no other kind needs.
       return (await import('./console-check.ts')).checkConsole(target);
@@ -63,7 +68,11 @@ const checkConfig = async (
 ): Promise<void> => {
   const file = resolve(environment.workingDirectory, name);
   const kind = options.kind ?? recognise(file);
-  const { what, tables, warnings, data } = await check(kind, { file, nowMs: environment.now() });
+  const { what, tables, warnings, data } = await check(kind, {
+    file,
+    nowMs: environment.now(),
+    force: options.force === true,
+  });
   if (options.json === true) {
     await writeJson(environment, { file, kind, warnings, ...data });
     return;
@@ -83,6 +92,7 @@ export const addCheckConfigCommand = (program: Command, environment: CommandEnvi
     .description('validate a file that Futurestore reads, and print the effective values')
     .argument('<file>', 'server.yaml, a profile, policies, a certificate, a key, a token, a snapshot, …')
     .addOption(new Option('--kind <kind>', "the file's type, if it is not detected").choices(fileKinds))
+    .option('--force', 'accept policies that make a whole realm administrators')
     .option('--json', 'print JSON')
     .action((file: string, options: CheckOptions) => checkConfig(environment, file, options));
 };

@@ -38,4 +38,6 @@ export interface FileToCheck {
   readonly file: string;
   /** Milliseconds since 1970. */
   readonly nowMs: number;
+  /** Accept policies that make a whole realm administrators. */
+  readonly force?: boolean;
 }

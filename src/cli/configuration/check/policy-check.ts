@@ -7,16 +7,11 @@ import type {
   RealmDocument,
   RuleDocument,
 } from '../../../protocol/scopes/index.ts';
-import {
-  bindingNameProblems,
-  compilePolicies,
-  PolicyError,
-  wideBindingWarnings,
-} from '../../../protocol/scopes/index.ts';
 import { validityProblem } from '../../access/certificate-advice.ts';
 import { credentialsIn } from '../../../lib/certificates/index.ts';
 import { readExpectations } from '../../access/expectations-file.ts';
-import { policyFileError, readPolicyDocument, readText } from '../../daemons/server-files.ts';
+import { readCheckedPolicies, refuseWideBindings } from '../../daemons/policy-file-checks.ts';
+import { readText } from '../../daemons/server-files.ts';
 import { staleListProblem } from '../../daemons/stale-lists.ts';
 import type { FileToCheck, Findings } from './findings.ts';
 
@@ -83,16 +78,10 @@ export const revocationListWarnings = (realms: PolicyDocument['realms'], nowMs: 
     );
   });
 
-export const checkPolicy = ({ file, nowMs }: FileToCheck): Findings => {
-  const document = readPolicyDocument(file);
-  try {
-    const problems = bindingNameProblems(document);
-    if (problems.length > 0) throw new PolicyError(problems);
-    compilePolicies(document);
-  } catch (error) {
-    if (error instanceof PolicyError) throw policyFileError(error, file);
-    throw error;
-  }
+export const checkPolicy = ({ file, nowMs, force = false }: FileToCheck): Findings => {
+  const { document } = readCheckedPolicies(file);
+  if (!force)
+    refuseWideBindings(file, document, { ifIntended: 'use --force with check-config and acl apply' });
   checkRealms(document.realms);
   const { realms, policies, bindings } = document;
   const bound = new Set(bindings.flatMap((binding) => binding.policies));
@@ -110,7 +99,6 @@ export const checkPolicy = ({ file, nowMs }: FileToCheck): Findings => {
       { headings: ['WHO', 'WHERE', 'POLICIES'], rows: bindings.map(bindingRow) },
     ],
     warnings: [
-      ...wideBindingWarnings(document),
       ...Object.keys(policies)
         .filter((name) => !bound.has(name))
         .map((name) => `the policy ${name} is unused: no binding refers to it`),

@@ -4,7 +4,6 @@ import { dirname, resolve } from 'node:path';
 import { loadProfile, shownProxy, relayOfProfile } from '../../../client/index.ts';
 import { parseYaml } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
-import { wideBindingWarnings } from '../../../protocol/scopes/index.ts';
 import { readFactNames, readOrderSettings } from '../../../relay/index.ts';
 import { clientPemProblem } from '../../../lib/certificates/index.ts';
 import { effectiveSettings } from '../effective-settings.ts';
@@ -50,9 +49,6 @@ export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Finding
     warnings: [
       ...flaws.map(({ text }) => text),
       ...expiring,
-      ...wideBindingWarnings(texts.policies.document).map(
-        (warning) => `${configuration.policyFile}: ${warning}`,
-      ),
       ...revocationListWarnings(readPolicyDocument(configuration.policyFile).realms, nowMs),
     ],
     data: { settings, certificates },

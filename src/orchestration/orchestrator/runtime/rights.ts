@@ -46,7 +46,7 @@ export interface Rights {
 }
 
 const unknownClaimsHint =
-  ". An older server accepted this run or schedule without recording its author's claims or certificate extensions, so all deny rules that depend on them apply and such allow rules do not: upgrade all servers, then start the run or add the schedule again";
+  ". An older server accepted this run or schedule without recording its author's claims or certificate extensions, or a claim does not have the form that the realm's vars expect, so all deny rules that depend on them apply and such allow rules do not: upgrade all servers, then start the run or add the schedule again";
 
 const nameOf = ({ realm, name }: Principal): string => `${realm}:${name}`;
 

@@ -9,7 +9,10 @@ import {
   compilePolicies,
   PolicyError,
   Revocations,
+  wideBindingProblems,
   type Policies,
+  type PolicyDocument,
+  type PolicyProblem,
   type RealmDocument,
   type Scope,
 } from '../../../protocol/scopes/index.ts';
@@ -100,10 +103,17 @@ export interface CheckedDocument {
   readonly document: Uint8Array;
   /** What the author of the change may do afterwards. Undefined: the author's credential would be refused. */
   readonly scope: Scope | undefined;
+  /** The bindings that would newly make a whole realm administrators. */
+  readonly wideBindings: readonly PolicyProblem[];
 }
 
 /** Throws CONFIGURATION_INVALID if the document is invalid, or has certificates or keys that cannot be used. */
-export const checkDocument = (bytes: Uint8Array, author: Identity, wallMs: number): CheckedDocument => {
+export const checkDocument = (
+  bytes: Uint8Array,
+  inForce: PolicyDocument,
+  author: Identity,
+  wallMs: number,
+): CheckedDocument => {
   let data: unknown;
   try {
     const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
@@ -127,7 +137,11 @@ export const checkDocument = (bytes: Uint8Array, author: Identity, wallMs: numbe
   const realms = new Realms(withoutCrlPaths(document.realms), noFiles, silentLogger);
   const verdict = realms.judge(author.proof, wallMs, 'any_age');
   const scope = verdict.ok ? policies.scopeFor(verdict.identity.principal) : undefined;
-  return { document: Buffer.from(canonicalJson(document)), scope };
+  return {
+    document: Buffer.from(canonicalJson(document)),
+    scope,
+    wideBindings: wideBindingProblems(document, inForce),
+  };
 };
 
 const invalid = (problem: string, cause: unknown): FuturestoreError =>

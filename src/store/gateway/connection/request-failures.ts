@@ -1,5 +1,6 @@
 /** The failures with which the gateway itself answers a client's requests. */
 import type { Failure } from '../../../protocol/index.ts';
+import { problemsText, type PolicyProblem } from '../../../protocol/scopes/index.ts';
 
 export const failures = {
   tooManyRequests: (max: number): Failure => ({
@@ -26,6 +27,10 @@ export const failures = {
   selfLockout: (principal: string, lostVerb: string): Failure => ({
     code: 'ACCESS_REFUSED',
     message: `with these policies ${principal} could no longer change policies (${lostVerb}): grant that permission, or use force`,
+  }),
+  wideBindings: (problems: readonly PolicyProblem[]): Failure => ({
+    code: 'ACCESS_REFUSED',
+    message: `${problemsText(problems.map(({ place, problem }) => `${place} ${problem}`))}, or use force`,
   }),
   idInUse: (id: number): Failure => ({
     code: 'PROTOCOL_ERROR',

@@ -425,12 +425,19 @@ export class Requests {
     const identity = this.#identity;
     let checked: CheckedDocument;
     try {
-      checked = checkDocument(document, identity, this.#setup.clock.wallMs());
+      checked = checkDocument(
+        document,
+        this.#gateway.access.policies.document,
+        identity,
+        this.#setup.clock.wallMs(),
+      );
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
       const { code, message } = error;
       return this.refuse(common.request, { code, message }, 'acl.change');
     }
+    if (checked.wideBindings.length > 0 && !force)
+      return this.refuse(common.request, failures.wideBindings(checked.wideBindings), 'acl.change');
     const lostVerb = lostPolicyVerb(this.#scope, checked.scope);
     if (lostVerb !== undefined && !force)
       return this.refuse(common.request, failures.selfLockout(this.#principal, lostVerb), 'acl.change');

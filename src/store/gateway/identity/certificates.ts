@@ -11,7 +11,7 @@ import {
   serialOf,
 } from '../../../lib/certificates/index.ts';
 import type { CertificateExtension } from '../../../lib/certificates/index.ts';
-import { isSegment } from '../../../protocol/scopes/index.ts';
+import { extensionBytesMax, isSegment } from '../../../protocol/scopes/index.ts';
 import type { TlsIdentity } from '../../../protocol/scopes/index.ts';
 
 export interface CertificateFacts {
@@ -47,9 +47,6 @@ export const readCertificate = (leaf: X509Certificate, identity: TlsIdentity): C
   }
 };
 
-/** Extension values become segments of keys, so longer ones are ignored. */
-const textBytesMax = 127;
-
 const readOrThrow = (leaf: X509Certificate, identity: TlsIdentity): CertificateVerdict => {
   const parts = certificateParts(leaf.raw);
   const { extensions } = parts;
@@ -60,7 +57,7 @@ const readOrThrow = (leaf: X509Certificate, identity: TlsIdentity): CertificateV
   const extensionValues = new Map<string, string>();
   for (const extension of extensions) {
     const text = extensionText(extension);
-    if (text !== undefined && Buffer.byteLength(text) <= textBytesMax)
+    if (text !== undefined && Buffer.byteLength(text) <= extensionBytesMax)
       extensionValues.set(extension.oid, text);
   }
   const listAddresses = listAddressesIn(extensions);

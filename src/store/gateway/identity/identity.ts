@@ -11,7 +11,12 @@ import { isIssuedBy } from '../../../lib/certificates/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { closeCodes } from '../../../protocol/index.ts';
 import type { Operation } from '../../../protocol/index.ts';
-import { canonicalJson, encodeAuthor, keepsCredential } from '../../../protocol/scopes/index.ts';
+import {
+  canonicalJson,
+  recordedClaims,
+  encodeAuthor,
+  keepsCredential,
+} from '../../../protocol/scopes/index.ts';
 import { readCertificate } from './certificates.ts';
 import { identityOf } from './proof-identity.ts';
 import { proofRefusal } from './proof-refusals.ts';
@@ -271,9 +276,8 @@ export const authorOf = (
     realm,
     name,
     attributes: {
-      claims: Object.fromEntries(proof.token?.claims ?? []),
+      ...recordedClaims(proof.token?.claims),
       extensions: Object.fromEntries(proof.certificate?.extensions ?? []),
-      lists: Object.fromEntries(proof.token?.lists ?? []),
     },
     ...(operations.some(({ key }) => keepsCredential(key)) && { credential }),
   });

@@ -6,7 +6,7 @@ import type { PathProblem } from '../../../lib/certificates/index.ts';
 import { pathProblems } from '../../../lib/certificates/index.ts';
 import { closeCodes } from '../../../protocol/index.ts';
 import type { RealmDocument } from '../../../protocol/scopes/index.ts';
-import { listVariables } from './proof-identity.ts';
+import { claimsProblem } from './claims.ts';
 import type { Realm } from './realm-table.ts';
 import { revocationListLookup, revokedText } from './revocation-lists.ts';
 import type { ProvenToken } from './tokens.ts';
@@ -28,7 +28,7 @@ export const proofRefusal = (
     if (refusal !== undefined) return refusal;
   }
   if (token !== undefined) {
-    const refusal = tokenRefusal(realm, token, wallMs) ?? omissionRefusal(realm.document, token);
+    const refusal = tokenRefusal(realm, token, wallMs) ?? claimsRefusal(realm.document, token);
     if (refusal !== undefined) return refusal;
   }
   if (certificate !== undefined && token !== undefined) return mismatchRefusal(certificate, token);
@@ -134,11 +134,7 @@ const mismatchRefusal = (certificate: ProvenCertificate, token: ProvenToken): Re
         `the certificate is for ${certificate.realm}:${certificate.name}, but the token is for ${token.realm}:${token.name}: both must be for the same principal, or use only one`,
       );
 
-/** An issuer may omit a long list, such as a user's groups. If the realm uses that claim, treating it as empty could skip a deny rule. */
-const omissionRefusal = (document: RealmDocument, { omitted }: ProvenToken): RefusedIdentity | undefined => {
-  const missing = listVariables(document).find(({ claim }) => omitted.includes(claim));
-  if (missing === undefined) return undefined;
-  return refused(
-    `the issuer omitted the claim ${missing.claim}, which is too long: have it send only the values that this application needs`,
-  );
+const claimsRefusal = (document: RealmDocument, { claims }: ProvenToken): RefusedIdentity | undefined => {
+  const problem = claimsProblem(document, claims);
+  return problem === undefined ? undefined : refused(problem);
 };

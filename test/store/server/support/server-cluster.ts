@@ -191,6 +191,8 @@ export const describeMember = (id: number, name = `server-${id}`): MemberDescrip
 export interface ServerClusterOptions {
   /** The protocol version that each server sees its peers speak. */
   readonly peerVersion?: number;
+  /** The release that each server reports, by its id. */
+  readonly releases?: Readonly<Record<number, string>>;
   readonly servers: number;
   readonly seed?: number;
   readonly electionTimeoutMs?: number;
@@ -260,7 +262,7 @@ export class ServerCluster {
       catchUpTime,
       ...(filePolicies && { filePolicies }),
       sharesCaWithClients: () => this.#options.sharesCaWithClients === true,
-      version: 'test',
+      version: this.#options.releases?.[id] ?? 'test',
       electionTimeoutMs: this.#options.electionTimeoutMs ?? 1000,
       heartbeatIntervalMs: 100,
       logRetainBytes: this.#options.logRetainBytes ?? 64 * 1024 * 1024,
