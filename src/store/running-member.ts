@@ -94,8 +94,8 @@ export interface StartMemberOptions extends Pick<
   readonly adminActions?: AdminActions;
   /** Starts a thread that passes these data to `runGatewayThread`, a function of the gateway. */
   readonly startGatewayThread: (data: GatewayThreadData) => Worker;
-  /** Called when the data are loaded, before the first agent can connect. */
-  readonly onLoaded?: (keys: number) => void;
+  /** Called when the data are loaded, before the first agent can connect. It may throw to refuse the start. */
+  readonly onLoaded?: (status: ServerStatus) => void;
 }
 
 /** After this many election timeouts of silence from the main thread, the gateway's threads send their agents to other servers. */
@@ -168,7 +168,7 @@ class MemberParts {
     const gateway = await this.#makeGateway(server);
     this.#gateway = gateway;
     // Called after the gateway is created, so that its threads start up while the callback runs.
-    this.#options.onLoaded?.(server.status().keys);
+    this.#options.onLoaded?.(server.status());
     await gateway.listen();
     await this.#startAdmin(server);
     return {

@@ -3,9 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
-import { checkPolicyFileAtStart } from '../../src/cli/daemons/policy-file-checks.ts';
 import { PolicyFileKeeper } from '../../src/cli/daemons/policy-file-keeper.ts';
-import { readPolicyDocument, readServerConfiguration } from '../../src/cli/daemons/server-files.ts';
+import { readServerConfiguration } from '../../src/cli/daemons/server-files.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 
 const directory = temporaryDirectory();
@@ -26,18 +25,6 @@ const mistakes = [
   ['', 'gives everyone in the realm agents the policy admin'],
   ["where: { node: 'admin*' }, ", 'would match no principal'],
 ];
-
-test.each(mistakes)('with %j for the administrator, only a new cluster does not start', (text, problem) => {
-  bindAdminTo(text);
-  const logged: string[] = [];
-  const start = (isFounding: boolean): void =>
-    checkPolicyFileAtStart(file, readPolicyDocument(file), isFounding, {
-      warn: (_, line) => logged.push(line),
-    });
-  expect(() => start(true)).toThrow(problem);
-  start(false);
-  expect(logged).toEqual([expect.stringContaining(problem)]);
-});
 
 test.each(mistakes)("with %j, check-config refuses the server's settings", async (text, problem) => {
   bindAdminTo(text);

@@ -35,22 +35,10 @@ export const refuseWideBindings = (
   if (problems.length > 0) throw policyFileError(new PolicyError(problems), file);
 };
 
-/**
- * A server that founds a cluster refuses these mistakes. Any other only logs them: its cluster may have run with this file under an earlier
- * release, and an upgrade must not stop one server after another.
- */
-export const checkPolicyFileAtStart = (
-  file: string,
-  document: PolicyDocument,
-  isFounding: boolean,
-  logger: { warn(fields: object, message: string): void },
-): void => {
-  if (isFounding) {
-    refuseUnmatchedBindings(file, document);
-    refuseWideBindings(file, document, {
-      ifIntended: 'add this binding later with futurestore acl apply --force',
-    });
-  }
-  for (const { place, problem } of [...bindingNameProblems(document), ...wideBindingProblems(document)])
-    logger.warn({ place }, `${file}: ${place}: ${problem}`);
+/** For a server that is about to enforce its file, because it has no applied policies. */
+export const checkEnforcedPolicyFile = (file: string, document: PolicyDocument): void => {
+  refuseUnmatchedBindings(file, document);
+  refuseWideBindings(file, document, {
+    ifIntended: 'remove this binding here, and add it with futurestore acl apply --force',
+  });
 };

@@ -8,7 +8,7 @@ import type { Supervisor } from '../../orchestration/orchestrator/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { fileReader, filePollMs, startMember } from '../../store/index.ts';
 import type { RunningMember } from '../../store/index.ts';
-import { checkPolicyFileAtStart } from './policy-file-checks.ts';
+import { checkEnforcedPolicyFile } from './policy-file-checks.ts';
 import { PolicyFileKeeper } from './policy-file-keeper.ts';
 import { recoveryActions } from '../access/recovery-requests.ts';
 import { checkAtStart } from './certificate-flaws.ts';
@@ -271,8 +271,8 @@ export const serve = async (
     // Refuse an empty data directory if a marker file or a backup shows that this server once had data.
     refuseIfDataIsMissing(configuration);
     await dataLoss.refuseIfBackedUp();
-    const isFounding = !join && !configuration.join && isEmptyDataDirectory(configuration.dataDirectory);
-    checkPolicyFileAtStart(configuration.policyFile, files.policies.document, isFounding, logger);
+    // Such a server gets the cluster's policies, which may have been forced.
+    const isJoining = (join || configuration.join) && isEmptyDataDirectory(configuration.dataDirectory);
     await backups?.load();
     member = await startMember({
       settings: configuration,
@@ -294,7 +294,11 @@ export const serve = async (
       startGatewayThread: (gateway) => startGatewayThread({ gateway, log: threadLogs.open() }),
       onData: () => writeHasDataMarkers(configuration),
       onOtherHistory: (evidence) => dataLoss.clientKnowsMore(evidence),
-      onLoaded: collectGarbageOfLoading,
+      onLoaded: ({ keys, policies: applied }) => {
+        if (applied === undefined && !isJoining)
+          checkEnforcedPolicyFile(configuration.policyFile, files.policies.document);
+        collectGarbageOfLoading(keys);
+      },
       onRemoved: () => removedFromCluster.abort(),
       onFatal: fatalErrors.handle,
     });
