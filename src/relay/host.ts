@@ -4,7 +4,7 @@
  */
 import type { Boot, ProcessId, ProcessTable, Shutdowns } from '../orchestration/processes/index.ts';
 import type { Files } from './files.ts';
-import type { Database } from './state-directory.ts';
+import type { Database } from './state-database.ts';
 import type { Timers } from './timers.ts';
 
 export interface Host extends Timers, ProcessTable {

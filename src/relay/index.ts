@@ -10,6 +10,7 @@
  * - An accepted write is on disk before it is acknowledged. Writes are sent in the order of acceptance, and each is applied
  *   once, even if this process is killed. A full queue refuses new writes, and never drops old ones. A write whose TTL or
  *   deadline has ended is not sent.
+ * - No damaged record is sent or served. Writes that are lost with damaged records are reported.
  * - A value is returned only if it is certainly fresh, even after a restart or a reboot, or if the wall clock is wrong.
  * - While a server is connected, only awaits of followed keys are served from the cache, which has their latest state. Other
  *   cached responses are marked, and are returned only once no server has been reachable for 5 s. A relay that the servers have refused
@@ -44,5 +45,5 @@ export { outputName } from './orders/kept-output.ts';
 export type { Runners } from './orders/runner-processes.ts';
 export { runnerFiles } from './orders/task.ts';
 export type { Command, RunnerInput } from './orders/task.ts';
-export type { Database } from './state-directory.ts';
+export type { Database } from './state-database.ts';
 export type { Cancel, Timers } from './timers.ts';

@@ -112,6 +112,8 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   const { logger } = options;
   const stopping = running.stopping.signal;
   const limits: RelayLimits = { ...relayLimits, ...options.limits };
+  const damage = await state.damageReport();
+  if (damage !== undefined) logger.error({ lostWrites: damage.lost_writes }, damage.message);
   // The last reading of cluster time, from which the clock estimates until a server is reached.
   const anchor = (await readAnchor(state)) as Anchor | undefined;
   const machine = options.clock ?? linuxClock();
@@ -186,7 +188,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   await turns.start();
 
   const services = httpServicesOf(
-    { host, limits, clock, cache, corrections, outage, queue, uplink, follower, leases, turns },
+    { host, state, limits, clock, cache, corrections, outage, queue, uplink, follower, leases, turns },
     options,
   );
   await listen(running, services, options, limits);
@@ -233,6 +235,7 @@ const allOrNothingWriter =
 /** The parts that the local HTTP API uses. */
 interface ApiParts {
   readonly host: ListeningHost;
+  readonly state: StateDirectory;
   readonly limits: RelayLimits;
   readonly clock: ClusterClock;
   readonly cache: Cache;
@@ -285,7 +288,8 @@ const httpServicesOf = (parts: ApiParts, options: RelayOptions): RelayServices =
     turns,
     status: async () => {
       await uplink.check();
-      return statusOf(parts, options.version);
+      const damage = await parts.state.damageReport();
+      return { ...statusOf(parts, options.version), ...(damage !== undefined && { damage }) };
     },
   };
 };

@@ -5,7 +5,7 @@ import { systemFiles } from './files.ts';
 import type { RelayServices } from './http/routes.ts';
 import { LocalServer, type SocketOptions } from './http/server.ts';
 import type { RelayLimits } from './limits.ts';
-import { openLevel } from './state-directory.ts';
+import { openLevel } from './state-database.ts';
 import { systemTimers } from './timers.ts';
 import type { RelayLogger } from './uplink.ts';
 import type { Host } from './host.ts';

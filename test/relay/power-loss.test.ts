@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { systemHost } from '../../src/relay/system-host.ts';
-import type { Database } from '../../src/relay/state-directory.ts';
+import type { Database } from '../../src/relay/state-database.ts';
 import { Site } from './support/site.ts';
 
 let site: Site;

@@ -2,7 +2,8 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { openLevel, StateDirectory } from '../../src/relay/state-directory.ts';
+import { openLevel } from '../../src/relay/state-database.ts';
+import { StateDirectory } from '../../src/relay/state-directory.ts';
 
 test('writes after the relay has stopped are ignored, and corrupt nothing', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-relay-'));

@@ -8,6 +8,17 @@ import { failed, findingOfError, ok, warning, type Finding } from './findings.ts
 /** A connected relay sends a write at once, so one that is this old is stuck. */
 const queuedMsMax = 60_000;
 
+/** A part of the relay's status. `lost_writes` is null if the relay cannot count them. */
+interface Damage {
+  readonly lost_writes: number | null;
+  readonly message: string;
+}
+
+const checkDamage = ({ damage }: RelayStatus & { readonly damage?: Damage }): readonly Finding[] => {
+  if (damage === undefined) return [];
+  return [damage.lost_writes === 0 ? warning(damage.message) : failed(damage.message)];
+};
+
 const checkStatus = (
   socket: string,
   status: RelayStatus,
@@ -59,7 +70,11 @@ export const checkSocket = async (
 ): Promise<{ readonly findings: readonly Finding[]; readonly status?: RelayStatus }> => {
   try {
     const status = await new RelayClient(socket).relayStatus();
-    const findings = [...checkStatus(socket, status, directConnection), ...checkSocketMode(socket)];
+    const findings = [
+      ...checkStatus(socket, status, directConnection),
+      ...checkDamage(status),
+      ...checkSocketMode(socket),
+    ];
     return { findings, status };
   } catch (error) {
     return { findings: [findingOfSocketError(socket, error)] };

@@ -2,14 +2,18 @@
  * The checksums of stored records, and their totals. A record's own checksum shows that it has changed. Only the total of a set of records
  * shows that one is missing, surplus, or an earlier version of itself.
  */
-import { crc32 } from 'node:zlib';
+import { recordChecksum } from './record-checksum.ts';
 
-/** A CRC-32 over a record's name and content, so that a misplaced record is detected too. */
-export const recordChecksum = (name: string | Uint8Array, content: Uint8Array): number => {
-  const ofName = crc32(name);
-  // For an empty array without memory behind it, zlib returns 0 instead of the checksum so far.
-  return content.length === 0 ? ofName : crc32(content, ofName);
-};
+export { recordChecksum };
+export {
+  readSafeInteger,
+  recordChecksumBytes,
+  verifyChecksum,
+  withChecksum,
+  writeChecksum,
+  writeSafeInteger,
+} from './sealed.ts';
+export { hasTextChecksum, verifyText, withTextChecksum } from './sealed-text.ts';
 
 /** How many records there are, and the sum of their checksums modulo 2^32. */
 export interface Total {
@@ -49,7 +53,7 @@ export class NamedRecords {
   }
 
   /** Undefined removes the record. */
-  set(name: string, content: Uint8Array | undefined): void {
+  set(name: string, content: string | Uint8Array | undefined): void {
     const summand = content === undefined ? absent : summandOf(recordChecksum(name, content));
     this.#total.replace(this.#summands.get(name) ?? absent, summand);
     if (content === undefined) this.#summands.delete(name);

@@ -29,7 +29,7 @@ import {
 import { Reclaimer } from './reclaimer.ts';
 import { readDisk, emptyLogPosition } from './recovery.ts';
 import type { DiskContents, Position } from './recovery.ts';
-import { withChecksum } from './sealed.ts';
+import { withChecksum } from '../../lib/checksums/index.ts';
 import { GenerationStaging } from './staging.ts';
 import type {
   Recovered,

@@ -5,12 +5,18 @@
  * back earlier versions of them, and each record that remains still has a right checksum. Only the totals show that.
  */
 import assert from 'node:assert/strict';
-import { absent, NamedRecords, RunningTotal, summandOf, type Total } from '../../lib/checksums/index.ts';
+import {
+  absent,
+  NamedRecords,
+  RunningTotal,
+  summandOf,
+  type Total,
+  recordChecksumBytes,
+} from '../../lib/checksums/index.ts';
 import { damaged } from './damage.ts';
 import type { EngineBatch } from './engine.ts';
 import { keys } from './keyspaces.ts';
 import { decodeNumbers, encodeNumbers } from './records.ts';
-import { recordChecksumBytes } from './sealed.ts';
 
 export interface StoredTotals {
   /**

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KeyRange } from './keyspaces.ts';
-import type { NativeDatabase } from './level-flush.ts';
+import type { NativeDatabase } from '../../lib/leveldb/index.ts';
 
 /** Each request rewrites level 1. LevelDB's own compactions bring that below 30 MiB, or 15 tables, even under a flood of writes. */
 const level1TablesMax = 16;

@@ -2,17 +2,25 @@
 import { access, constants, mkdir, readdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Level } from 'level';
-import { findUnusableFile, withoutSnapshot } from '../../lib/leveldb/index.ts';
+import {
+  discardHalfCreatedDatabase,
+  isInUse,
+  isLocked,
+  findUnusableFile,
+  withoutSnapshot,
+  LevelFlusher,
+  type NativeDatabase,
+  SyncedMark,
+  syncedMarkName,
+} from '../../lib/leveldb/index.ts';
 import { codeOf, errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { damaged, levelReadError, unusableFile } from './damage.ts';
 import type { Engine, EngineBatch, View } from './engine.ts';
 import type { KeyRange } from './keyspaces.ts';
 import { LevelCompactor } from './level-compaction.ts';
-import { checkLevelFiles, checkOpenLevelFiles, discardHalfCreatedDatabase } from './level-files.ts';
-import { LevelFlusher, type NativeDatabase } from './level-flush.ts';
+import { checkLevelFiles, checkOpenLevelFiles } from './level-files.ts';
 import { openLevelView } from './level-view.ts';
-import { SyncedMark, syncedMarkName } from './synced-mark.ts';
 
 type Database = Level<string, Buffer>;
 
@@ -78,9 +86,6 @@ class LevelBatch implements EngineBatch {
   }
 }
 
-const isLocked = (error: unknown): boolean =>
-  codeOf(error) === 'LEVEL_LOCKED' || (error instanceof Error && codeOf(error.cause) === 'LEVEL_LOCKED');
-
 const inUse = (directory: string, cause: unknown): FuturestoreError =>
   new FuturestoreError(
     'DATA_IN_USE',
@@ -132,21 +137,6 @@ const prepareDirectory = async (directory: string): Promise<void> => {
   }
 };
 
-/**
- * Finds out whether another process has the database open, without changing it. With these options LevelDB takes its
- * lock, sees that the database exists, and gives up. A normal open would begin to rewrite even a damaged database.
- */
-const throwIfLocked = async (directory: string): Promise<void> => {
-  const probe = new Level<string, Buffer>(directory, { errorIfExists: true, createIfMissing: false });
-  try {
-    await probe.open();
-  } catch (error) {
-    if (isLocked(error)) throw inUse(directory, error);
-  } finally {
-    await probe.close();
-  }
-};
-
 export class LevelEngine implements Engine {
   readonly where: string;
   readonly bufferBytes: number;
@@ -180,14 +170,14 @@ export class LevelEngine implements Engine {
       const problem = await findUnusableFile(directory, [syncedMarkName]);
       if (problem !== undefined) throw unusableFile(problem);
       mark = new SyncedMark(directory);
+      if (mark.damage !== undefined) throw damaged(directory, mark.damage);
       const hasSyncedBefore = mark.numberAtStartup !== undefined;
       // A power failure during the very first start can leave an empty database that LevelDB cannot open. Start again in that case.
       if (!hasSyncedBefore) await discardHalfCreatedDatabase(directory);
       await checkLevelFiles(directory, hasSyncedBefore);
     } catch (error) {
       // The check can also fail because another server is running and changing the files. Report that instead of damage.
-      await throwIfLocked(directory);
-      throw error;
+      throw (await isInUse(directory)) ? inUse(directory, error) : error;
     }
     // Without compression: values are small or already encrypted, and processor time is scarcer than disk space.
     const database: Database = new Level<string, Buffer>(directory, {

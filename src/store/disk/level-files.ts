@@ -4,22 +4,23 @@
  * into a deletion, and a record would be gone without a trace. A compaction would then give the damaged blocks new
  * checksums.
  */
-import { open, readdir, readFile, rm } from 'node:fs/promises';
+import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileProblem } from '../../lib/leveldb/index.ts';
-import { codeOf } from '../../lib/values/index.ts';
-import { damaged, unusableFile } from './damage.ts';
 import {
+  fileProblem,
   blockTrailerBytes,
   footerBytes,
   handlesIn,
   hasRightChecksum,
+  manifestNamedIn,
   readFooter,
   tableName,
   tablesIn,
   type BlockHandle,
   type LiveTable,
-} from './level-format.ts';
+} from '../../lib/leveldb/index.ts';
+import { codeOf } from '../../lib/values/index.ts';
+import { damaged, unusableFile } from './damage.ts';
 
 /** Builds the DATA_DAMAGED error for the file being checked. `what` completes the sentence "the file NAME …". */
 type DamageErrorFactory = (what: string) => Error;
@@ -131,27 +132,8 @@ class LevelFile {
 
 /** CURRENT names the manifest, and the manifest lists the tables. */
 const liveTables = async (directory: string): Promise<readonly LiveTable[]> => {
-  const manifest = await new LevelFile(directory, 'CURRENT').parse((file, damageError) => {
-    const match = /^(MANIFEST-\d+)\n$/.exec(file.toString('latin1'));
-    if (match?.[1] === undefined) throw damageError('names no manifest');
-    return match[1];
-  });
+  const manifest = await new LevelFile(directory, 'CURRENT').parse(manifestNamedIn);
   return new LevelFile(directory, manifest).parse(tablesIn);
-};
-
-const firstManifest = 'MANIFEST-000001';
-
-/**
- * Lets LevelDB start afresh if the power failed while it created the database. LevelDB does not sync its first manifest, which may then be
- * empty or all zeros. No data is lost, because LevelDB switches to a second manifest before it accepts the first write.
- */
-export const discardHalfCreatedDatabase = async (directory: string): Promise<void> => {
-  const contentOf = (name: string): Promise<Buffer | undefined> =>
-    readFile(join(directory, name)).catch(() => undefined);
-  const current = await contentOf('CURRENT');
-  if (current?.toString('latin1') !== `${firstManifest}\n`) return;
-  const manifest = await contentOf(firstManifest);
-  if (manifest?.every((byte) => byte === 0) === true) await rm(join(directory, 'CURRENT'));
 };
 
 /**

@@ -16,7 +16,7 @@ import {
   internalKeyBytes as keySuffixBytes,
   readFooter,
   type BlockHandle,
-} from './level-format.ts';
+} from '../../lib/leveldb/index.ts';
 import { PagePacker } from './page-packer.ts';
 
 /** A table is read in chunks of whole blocks, up to this size. A larger block is a chunk of its own. */

@@ -6,7 +6,7 @@
  */
 import { open, readdir, readFile, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
-import { tableName, tablesIn, type LiveTable } from './level-format.ts';
+import { tableName, tablesIn, type LiveTable } from '../../lib/leveldb/index.ts';
 import type { RowsToRead } from './level-merge.ts';
 import { openFilesMax } from './open-files-max.ts';
 

@@ -9,7 +9,7 @@ import { damaged, levelReadError } from './damage.ts';
 import type { View } from './engine.ts';
 import { rangeOf, wholeRange } from './keyspaces.ts';
 import { LevelCursor } from './level-cursor.ts';
-import type { LevelFlusher } from './level-flush.ts';
+import type { LevelFlusher } from '../../lib/leveldb/index.ts';
 import { isTableDamage, mergedRows } from './level-merge.ts';
 import { LevelRows } from './level-rows.ts';
 import { packedRows } from './page-packer.ts';

@@ -14,7 +14,7 @@ import {
   recordChecksumBytes,
   verifyChecksum,
   writeSafeInteger,
-} from './sealed.ts';
+} from '../../lib/checksums/index.ts';
 import type { StorageIdentity } from './types.ts';
 
 /** The version of the format that this code writes and reads. Others are refused. */

@@ -20,7 +20,7 @@ import { damagedFile } from './damage.ts';
 import type { Damage } from './damage.ts';
 import { decryptedInput, encryptedOutput, readAgeHeader, verifyEncrypted } from './encrypted-file.ts';
 import type { Input, Output } from './encrypted-file.ts';
-import { readSafeInteger, writeSafeInteger } from './sealed.ts';
+import { readSafeInteger, writeSafeInteger } from '../../lib/checksums/index.ts';
 import {
   decodeHeader,
   decodePartHeader,

@@ -3,7 +3,7 @@
  *
  * `where` names the directory in errors. `batchNumber` is that of a synced write that had completed before the view was made.
  */
-import { absent, RunningTotal, summandOf } from '../../lib/checksums/index.ts';
+import { absent, RunningTotal, summandOf, verifyChecksum } from '../../lib/checksums/index.ts';
 import type { PackedRecords } from '../../protocol/index.ts';
 import type { Configuration, LogIndex } from '../raft/index.ts';
 import { BatchChain } from './batch-chain.ts';
@@ -15,7 +15,6 @@ import { checkTotal, type StoredTotals } from './ledger.ts';
 import { MetaRecords } from './meta-records.ts';
 import { decodePair, decodePosition } from './records.ts';
 import { checkNoSnapshotPartsLost, emptyLogPosition, type Position } from './recovery.ts';
-import { verifyChecksum } from './sealed.ts';
 import { PageSnapshotReader } from './snapshot-parts.ts';
 import type { SnapshotReader } from './types.ts';
 

@@ -1,5 +1,5 @@
 import { vi } from 'vitest';
-import { LevelFlusher } from '../../../src/store/disk/level-flush.ts';
+import { LevelFlusher } from '../../../src/lib/leveldb/index.ts';
 
 /** Leaves the files as a killed process does: the latest writes are only in LevelDB's log. */
 export const crash = async (database: { close(): Promise<void> }): Promise<void> => {

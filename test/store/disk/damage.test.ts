@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { openStorage } from '../../../src/store/disk/index.ts';
-import { SyncedMark } from '../../../src/store/disk/synced-mark.ts';
+import { SyncedMark } from '../../../src/lib/leveldb/index.ts';
 import { crash } from './crash.ts';
 import { temporaryDirectory } from './directories.ts';
 import type { Dump } from './support.ts';

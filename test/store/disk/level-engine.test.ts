@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { allRows } from '../../../src/store/disk/engine.ts';
 import { KeyValueStorage } from '../../../src/store/disk/key-value-storage.ts';
 import { LevelEngine } from '../../../src/store/disk/level-engine.ts';
-import type { NativeDatabase } from '../../../src/store/disk/level-flush.ts';
+import type { NativeDatabase } from '../../../src/lib/leveldb/index.ts';
 import { asLogIndex, asTerm } from '../../../src/store/raft/index.ts';
 import { startCompactor } from './compactor.ts';
 import { crash } from './crash.ts';

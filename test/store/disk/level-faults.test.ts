@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { afterEach, expect, test, vi } from 'vitest';
 import { HistoryDatabase } from '../../../src/console/history/database.ts';
-import { openLevel } from '../../../src/relay/state-directory.ts';
+import { openLevel } from '../../../src/relay/state-database.ts';
 import type { View } from '../../../src/store/disk/engine.ts';
 import { KeyValueStorage } from '../../../src/store/disk/key-value-storage.ts';
 import { rangeOf } from '../../../src/store/disk/keyspaces.ts';

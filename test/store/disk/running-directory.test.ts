@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { HistoryDatabase } from '../../../src/console/history/database.ts';
-import { openLevel } from '../../../src/relay/state-directory.ts';
+import { openLevel } from '../../../src/relay/state-database.ts';
 import { openStorage, type Storage } from '../../../src/store/disk/index.ts';
 import { KeyValueStorage } from '../../../src/store/disk/key-value-storage.ts';
 import { LevelEngine } from '../../../src/store/disk/level-engine.ts';
-import type { NativeDatabase } from '../../../src/store/disk/level-flush.ts';
+import type { NativeDatabase } from '../../../src/lib/leveldb/index.ts';
 import { crash } from './crash.ts';
 import { temporaryDirectory } from './directories.ts';
 import {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { openStorage, type Storage } from '../../../src/store/disk/index.ts';
-import { SyncedMark } from '../../../src/store/disk/synced-mark.ts';
+import { SyncedMark } from '../../../src/lib/leveldb/index.ts';
 import { crash } from './crash.ts';
 import { temporaryDirectory } from './directories.ts';
 import { batch, dump, entries, hardState, identity, position, put, seeded, type Dump } from './support.ts';

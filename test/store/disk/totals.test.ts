@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { MemoryDisk, openMemoryStorage, type Storage } from '../../../src/store/disk/index.ts';
 import { keys, logKey, statePrefix } from '../../../src/store/disk/keyspaces.ts';
 import { encodePair, encodeStateRecord } from '../../../src/store/disk/records.ts';
-import { verifyChecksum, withChecksum } from '../../../src/store/disk/sealed.ts';
+import { verifyChecksum, withChecksum } from '../../../src/lib/checksums/index.ts';
 import {
   batch,
   check,

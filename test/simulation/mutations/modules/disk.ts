@@ -39,7 +39,7 @@ export const diskMutations: readonly Mutation[] = [
   {
     name: 'checksums-not-compared',
     rule: 'A damaged record is found by its checksum.',
-    file: 'store/disk/sealed.ts',
+    file: 'lib/checksums/sealed.ts',
     find: 'return record.readUInt32BE(0) === recordChecksum(name, content) ? content : undefined;',
     replace: 'return content;',
     needs: ['flip_bit'],

@@ -1,5 +1,5 @@
 /** Records that start with a checksum: a CRC-32 over the record's name and content, so a misplaced record is detected. */
-import { recordChecksum } from '../../lib/checksums/index.ts';
+import { recordChecksum } from './record-checksum.ts';
 
 export const recordChecksumBytes = 4;
 

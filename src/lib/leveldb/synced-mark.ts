@@ -1,14 +1,13 @@
 /** The synced mark, with which recovery detects that LevelDB has lost batches that it had reported as synced. */
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, write, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { damaged } from './damage.ts';
 import {
   readSafeInteger,
   writeChecksum,
   recordChecksumBytes,
   verifyChecksum,
   writeSafeInteger,
-} from './sealed.ts';
+} from '../checksums/index.ts';
 
 export const syncedMarkName = 'synced';
 /** A checksum and a number. That is so short that no disk writes only a part of it. */
@@ -16,7 +15,7 @@ const recordBytes = recordChecksumBytes + 8;
 
 /**
  * How long a write of the mark is delayed, so that one write covers many batches. At 10 ms, the writes used a seventh of the main thread's
- * time. The drawback: if a server is killed, recovery cannot detect the loss of batches that were synced within this last interval.
+ * time. The drawback: if the process is killed, recovery cannot detect the loss of batches that were synced within this last interval.
  */
 const intervalMs = 100;
 
@@ -35,19 +34,21 @@ export class SyncedMark {
   #isWriting = false;
   #timer: NodeJS.Timeout | undefined;
   #failure: Error | undefined;
-  /** The number that the file held at startup. `undefined` if it was missing or empty. */
+  /** The number that the file held at startup. `undefined` if it was missing, empty or damaged. */
   readonly numberAtStartup: number | undefined;
+  /** Says what is damaged, if the file is. */
+  readonly damage: string | undefined;
 
   constructor(directory: string) {
     this.#directory = directory;
     const path = join(directory, syncedMarkName);
     if (!existsSync(path)) return;
     const record = readFileSync(path);
-    // The file was being created when the server crashed. Some file systems leave zeros after a loss of power. It counts as missing.
+    // The file was being created when the process crashed. Some file systems leave zeros after a loss of power. It counts as missing.
     if (record.every((byte) => byte === 0)) return;
     const content = record.length === recordBytes ? verifyChecksum(syncedMarkName, record) : undefined;
-    if (content === undefined) throw damaged(directory, `the file ${syncedMarkName} has a wrong checksum`);
-    this.numberAtStartup = readSafeInteger(content, 0);
+    if (content === undefined) this.damage = `the file ${syncedMarkName} has a wrong checksum`;
+    else this.numberAtStartup = readSafeInteger(content, 0);
   }
 
   /**

@@ -81,7 +81,7 @@ const isZero = (file: Buffer, from: number, end: number): boolean => {
 };
 
 /** Reads LevelDB's varints and length-prefixed strings. Throws a RangeError at the end of the bytes. */
-class VarintReader {
+export class VarintReader {
   readonly #bytes: Buffer;
   #at: number;
   readonly #end: number;
@@ -90,6 +90,10 @@ class VarintReader {
     this.#bytes = bytes;
     this.#at = at;
     this.#end = end;
+  }
+
+  get position(): number {
+    return this.#at;
   }
 
   get done(): boolean {
@@ -132,7 +136,7 @@ export interface LiveTable {
 /** LevelDB's own keys end with a byte for the type of the row, and seven for its sequence number. */
 export const internalKeyBytes = 8;
 
-const userKey = (key: Buffer): Buffer => key.subarray(0, -internalKeyBytes);
+export const userKey = (key: Buffer): Buffer => key.subarray(0, -internalKeyBytes);
 
 /** Applies one record of the manifest (a version edit) to the set of live tables. Fields about anything else are skipped. */
 const applyEdit = (record: Buffer, tables: Map<number, LiveTable>): void => {
@@ -175,6 +179,13 @@ const applyEdit = (record: Buffer, tables: Map<number, LiveTable>): void => {
   }
 };
 
+/** The name of the manifest, from the content of the file CURRENT. */
+export const manifestNamedIn = (current: Buffer, refuse: (what: string) => Error): string => {
+  const name = /^(MANIFEST-\d+)\n$/.exec(current.toString('latin1'))?.[1];
+  if (name === undefined) throw refuse('names no manifest');
+  return name;
+};
+
 /** The tables of a database whose manifest has this content. `refuse` makes the error for a damaged one. */
 export const tablesIn = (manifest: Buffer, refuse: (what: string) => Error): LiveTable[] => {
   const tables = new Map<number, LiveTable>();
@@ -183,7 +194,7 @@ export const tablesIn = (manifest: Buffer, refuse: (what: string) => Error): Liv
 };
 
 export const footerBytes = 48;
-const tableMagic = Buffer.from('57fb808b247547db', 'hex');
+export const tableMagic = Buffer.from('57fb808b247547db', 'hex');
 /** A compression type and a checksum. */
 export const blockTrailerBytes = 5;
 
@@ -200,7 +211,7 @@ export const readFooter = (footer: Buffer): readonly [BlockHandle, BlockHandle] 
   return [readHandle(handles), readHandle(handles)];
 };
 
-const readHandle = (reader: VarintReader): BlockHandle => ({
+export const readHandle = (reader: VarintReader): BlockHandle => ({
   offset: reader.varint(),
   size: reader.varint(),
 });

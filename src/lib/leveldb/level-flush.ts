@@ -9,8 +9,7 @@ import { open, readdir, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Level } from 'level';
-import { hasErrorCode } from '../../protocol/index.ts';
-import { rangeOf } from './keyspaces.ts';
+import { codeOf } from '../values/index.ts';
 
 type Database = Level<string, Buffer>;
 
@@ -21,8 +20,8 @@ export type NativeDatabase = Database & {
   getProperty(name: string): string;
 };
 
-/** A key that sorts after all stored keys. */
-const beyondAllKeys = rangeOf('').below;
+/** A key that sorts after all stored keys, which start with ASCII. */
+const beyondAllKeys = '\x7f';
 
 /** It sorts next to the keys that every batch has. */
 const unusedKey = 'batch';
@@ -58,7 +57,7 @@ const logsIn = async (directory: string): Promise<readonly Log[]> => {
     try {
       logs.push({ name, startsWithRecord: await startsWithRecord(join(directory, name)) });
     } catch (error) {
-      if (!hasErrorCode(error, 'ENOENT')) throw error;
+      if (codeOf(error) !== 'ENOENT') throw error;
     }
   }
   return logs;
@@ -72,7 +71,7 @@ export class LevelFlusher {
   /** LevelDB moves its logs into tables when it opens. */
   #hasWritten = false;
 
-  constructor(database: Database) {
+  constructor(database: Database | Level) {
     this.#database = database as NativeDatabase;
   }
 
