@@ -12,6 +12,7 @@ import { decodeTextFile, encodingProblem, nearestName, parseYaml, YamlError } fr
 import { errorMessage, isObject } from '../lib/values/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import { isConsoleUrl, type ConsoleLogin } from './console-login.ts';
+import { otherNameProblem } from './same-name.ts';
 import { endpointProblem, proxyProblem } from './connection/index.ts';
 
 /** The content of a profile. Certificates and the key are PEM text. */
@@ -68,9 +69,10 @@ const invalid = (file: string, problems: readonly string[]): FuturestoreError =>
 
 /**
  * Reads a profile and the files that it names. Relative paths start at the profile's folder. Throws CONFIGURATION_INVALID
- * with all problems at once. `hasToken`: the caller has a token, so the profile needs no certificate.
+ * with all problems at once. `hasToken`: the caller has a token, so the profile needs no certificate. `certInUse`: the caller is running
+ * with this certificate, so one for another name is a problem.
  */
-export function loadProfile(file: string, hasToken = false): Profile {
+export function loadProfile(file: string, hasToken = false, certInUse?: string): Profile {
   const document = parseDocument(file);
   const { settings } = document;
   const problems = [...settings.keys()]
@@ -84,6 +86,10 @@ export function loadProfile(file: string, hasToken = false): Profile {
   const usesCertificate = !usesTokens || settings.has('cert') || settings.has('key');
   const certAndKey = usesCertificate ? certAndKeyOf(document, problems) : {};
   const networkSettings = networkSettingsOf(document, problems);
+  if (certInUse !== undefined && certAndKey.cert !== undefined) {
+    const problem = otherNameProblem(certInUse, certAndKey.cert);
+    if (problem !== undefined) problems.push(`${document.located('cert')} ${problem}`);
+  }
   if (problems.length > 0) throw invalid(file, problems);
   return {
     endpoints,

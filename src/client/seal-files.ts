@@ -69,11 +69,16 @@ const trustOf = (profilePath: string, cert: string, ca: string): Trust => {
   return { authorities: [...ownCas, ...nodeCas].filter((pem) => pem !== ''), lists };
 };
 
-export const sealsOfProfile = (profilePath: string): Seals => {
-  let lastLoaded: Profile | undefined;
+/** `initial`: the profile as the client has loaded it at its start. */
+export const sealsOfProfile = (profilePath: string, initial?: Profile): Seals => {
+  let lastLoaded = initial;
   return new Seals(() => {
     try {
-      lastLoaded = loadProfile(profilePath, /* hasToken, so a certificate is optional */ true);
+      lastLoaded = loadProfile(
+        profilePath,
+        /* hasToken, so a certificate is optional */ true,
+        lastLoaded?.cert,
+      );
     } catch (error) {
       // During a renewal, only one of the files may have been replaced yet. Keep using the previous profile.
       if (lastLoaded === undefined) throw error;

@@ -41,13 +41,15 @@ export type RunningConsole = Listener;
 const noCommandOptions: readonly string[] = [];
 
 /** The readiness check for load balancers. */
-const readyRoute = (own: Person): Route => ({
+const readyRoute = (own: Person, started: StartedParts): Route => ({
   method: 'GET',
   path: '/readyz',
   isPublic: true,
   handle: ({ response }) => {
     if (own.client.state.kind !== 'connected')
       throw new HttpError(503, 'the console is not connected to a server');
+    const problem = started.problem();
+    if (problem !== undefined) throw new HttpError(503, problem);
     sendJson(response, 200, { ready: true });
   },
 });
@@ -133,7 +135,7 @@ export const startConsole = async (options: ConsoleOptions): Promise<RunningCons
     started = await startParts(options.parts ?? parts, host);
     listener = await listen({
       settings,
-      router: new Router([readyRoute(own), ...logins.routes, ...started.routes], logger),
+      router: new Router([readyRoute(own, started), ...logins.routes, ...started.routes], logger),
       authenticate: (request, call) => callers.authenticate(request, call),
       files: options.files,
     });

@@ -50,6 +50,8 @@ export type Route = {
 
 interface Part {
   readonly routes?: readonly Route[];
+  /** Why the console is not ready. Anyone can read it. */
+  problem?(): string | undefined;
   close?(): Promise<void> | void;
 }
 
@@ -57,6 +59,7 @@ export type StartPart = (host: Host) => Part | Promise<Part>;
 
 export interface StartedParts {
   readonly routes: readonly Route[];
+  problem(): string | undefined;
   close(): Promise<void>;
 }
 
@@ -75,7 +78,11 @@ export const startParts = async (parts: readonly StartPart[], host: Host): Promi
     await close();
     throw error;
   }
-  return { routes: started.flatMap(({ routes = [] }) => routes), close };
+  return {
+    routes: started.flatMap(({ routes = [] }) => routes),
+    problem: () => started.map((part) => part.problem?.()).find((text) => text !== undefined),
+    close,
+  };
 };
 
 /** Waits briefly for a part's loop to end. While no server answers, its last request ends only when the connection is closed. */

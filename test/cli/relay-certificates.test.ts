@@ -85,3 +85,34 @@ test('nor for one of a CA that was made anew under the same name', async () => {
   warnings();
   expect(state).toMatchObject({ renewals: 0, errors: [] });
 });
+
+test("another node's certificate is no renewal, and is neither presented nor published", async () => {
+  const { state, warnings } = start();
+  const profile = at('cluster/agents/web1.yaml');
+  const [cert, key] = ['pem', 'key'].map((type) => readFileSync(at(`cluster/agents/web1.${type}`), 'utf8'));
+  await runCommand(['cert', 'db1', '--dir', at('cluster')], { now: () => state.nowMs });
+  for (const type of ['pem', 'key'])
+    copyFileSync(at(`cluster/agents/db1.${type}`), at(`cluster/agents/web1.${type}`));
+  for (const _ of [1, 2]) expect(warnings()).toContain('expires at');
+  const problem = expect.stringContaining('is for db1, but this process runs as web1');
+  expect(state).toMatchObject({ renewals: 0, errors: [{ problem }] });
+  expect(ownCertificate(profile, cert)).toBeUndefined();
+  writeFileSync(at('cluster/agents/web1.pem'), cert ?? '');
+  writeFileSync(at('cluster/agents/web1.key'), key ?? '');
+  await renew(state.nowMs);
+  expect([warnings(), state.renewals]).toEqual(['', 1]);
+});
+
+test.each([
+  [['a.example.com'], ['b.example.com'], false],
+  [['a.example.com'], ['a.example.com', 'alias.example.com'], true],
+  [[], ['a.example.com'], true],
+])('with one common name, the DNS names %j may become %j: %s', async (before, after, isRenewal) => {
+  const authority = await createAuthority('agents', nowMs);
+  const issue = (hosts: readonly string[]) =>
+    issueLeaf(authority, { commonName: 'node', hosts, server: false, client: true }, nowMs);
+  const [inUse, renewed] = [await issue(before), await issue(after)];
+  writeFileSync(at('cluster/agents/web1.pem'), renewed.certificate);
+  writeFileSync(at('cluster/agents/web1.key'), renewed.privateKey);
+  expect(ownCertificate(at('cluster/agents/web1.yaml'), inUse.certificate) !== undefined).toBe(isRenewal);
+});

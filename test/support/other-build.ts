@@ -45,6 +45,9 @@ export const lastWithoutTotals = '53b0a31b';
 /** The first one that queues whole runs. Its results say only in words which nodes are half-way. */
 export const firstWithQueue = '53b0a31b';
 
+/** The last one whose relays and consoles store no checksums. */
+export const lastWithoutRelayChecksums = 'fd5c2054';
+
 /** The release that most sites upgrade from. Move it with each release. */
 export const previousRelease = '0e01146a';
 

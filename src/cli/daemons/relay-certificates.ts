@@ -1,6 +1,6 @@
 /** Follows the certificate that a relay presents: warns before it expires, and notices a renewal. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { loadProfile } from '../../client/index.ts';
+import { loadProfile, type Profile } from '../../client/index.ts';
 import {
   certificateBlocks,
   certificateFacts,
@@ -57,6 +57,26 @@ export const relayCertificateWatch = ({
 }: RelayCertificateOptions): CertificateWatch => {
   let presented: string | undefined;
   let loggedCert: string | undefined;
+  let loggedProblem: string | undefined;
+
+  /** Throws if the files cannot be used, as when they are another node's. The relay then keeps the ones that it has. */
+  const reload = (): Profile => {
+    try {
+      // `hasToken` keeps the loader from requiring a certificate.
+      const loaded = loadProfile(profile, /* hasToken */ true, presented);
+      loggedProblem = undefined;
+      return loaded;
+    } catch (error) {
+      const problem = errorMessage(error);
+      if (presented !== undefined && problem !== loggedProblem)
+        logger.error(
+          { profile, problem },
+          "the relay ignores the profile's files, and keeps its certificate",
+        );
+      loggedProblem = problem;
+      throw error;
+    }
+  };
 
   const isUsable = (cert: string, key: string): boolean => {
     const problem = problemOf(cert, key);
@@ -84,8 +104,7 @@ export const relayCertificateWatch = ({
 
   return new CertificateWatch({
     sources: () => {
-      // `hasToken` keeps the loader from requiring a certificate.
-      const { cert, key, ca } = loadProfile(profile, /* hasToken */ true);
+      const { cert, key, ca } = reload();
       follow(cert, key);
       return [
         ...(presented === undefined

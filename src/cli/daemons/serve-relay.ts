@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import process from 'node:process';
 import { whenAborted } from '../../lib/waiting/index.ts';
-import { connectWithProfile, type Client } from '../../client/index.ts';
+import { connectWithProfile, loadProfile, type Client } from '../../client/index.ts';
 import { isPuppetInstalled } from '../../orchestration/work/index.ts';
 import {
   isInSandbox,
@@ -66,6 +66,8 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
   setInterval(() => certificates.check(), certificateWatchMs).unref();
   // Undefined if the node accepts no orders.
   const orderSettings = readOrderSettings(options.profile);
+  // The relay keeps the name in this certificate until it is restarted.
+  const { cert } = loadProfile(options.profile);
   const restartRequest = new AbortController();
   const relay = await startRelay({
     ...options,
@@ -73,7 +75,7 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
       settings: orderSettings,
       facts: readFactNames(options.profile),
       ownNames: orderSettings === undefined ? [] : ownNames(options.profile, orderSettings),
-      certificate: () => ownCertificate(options.profile),
+      certificate: () => ownCertificate(options.profile, cert),
       hasPuppet: orderSettings !== undefined && isPuppetInstalled(orderSettings.puppet),
       isSandboxed: orderSettings !== undefined && isInSandbox(),
       runners: processRunners(options.stateDirectory),
@@ -82,13 +84,17 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
       // Reports whether other users could modify the state directory, in which case the relay accepts no orders.
       stateDirectoryProblem: () => unsafeDirectoryProblem(options.stateDirectory),
     },
-    makeClient: (clientOptions) =>
-      (client = connectWithProfile(options.profile, {
+    makeClient: (clientOptions) => {
+      // A client keeps its own name, but one that replaces it would start with any.
+      loadProfile(options.profile, /* hasToken */ false, cert);
+      client = connectWithProfile(options.profile, {
         ...clientOptions,
         name: 'futurestore-relay',
         logger: clientLog,
         rememberServersIn: options.stateDirectory,
-      })),
+      });
+      return client;
+    },
     formatFuture: futureAsJson,
     version: packageVersion(),
     certificates: () =>

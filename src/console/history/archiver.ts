@@ -19,7 +19,7 @@ import { lastEventKey, type RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { parsePlanKey, planRunKey, planRunsPattern, resultKeyOfRun } from '../../protocol/keys/index.ts';
 import { denialCause } from './denials.ts';
-import type { Gap, HistoryDatabase, Progress } from './database.ts';
+import type { HistoryDatabase } from './database.ts';
 import {
   entryOfEvent,
   isEntryOfRun,
@@ -32,6 +32,7 @@ import {
 } from './records.ts';
 import type { EntrySummary, StoredEntry } from './records.ts';
 import { RerunChanges } from './rerun-changes.ts';
+import type { Gap, Progress } from './rows.ts';
 
 export interface ArchiveClient extends Pick<StoreClient, 'get' | 'list' | 'await'> {
   readonly state: { readonly kind: string; readonly server?: { readonly clusterId: string } };
@@ -90,6 +91,9 @@ class Round {
   /** The unsaved entries, by id. They are written atomically with the event cursor. */
   readonly #unsavedEntries = new Map<string, StoredEntry>();
   #gaps: Gap[] = [];
+  /** Why the history may lack what happened before its first catch-up: it is new, or a repair has deleted its progress. */
+  firstGapReason: 'before_first_start' | 'damaged' = 'before_first_start';
+  readonly #reopeningsAtStart: number;
 
   constructor(
     database: HistoryDatabase,
@@ -99,6 +103,7 @@ class Round {
     changes: RerunChanges,
   ) {
     this.#changes = changes;
+    this.#reopeningsAtStart = database.files.reopenings;
     this.#database = database;
     this.#client = client;
     this.#nowMs = nowMs;
@@ -113,12 +118,15 @@ class Round {
     const { currentAsOfMs: fromMs } = this.#progress;
     const untilMs = this.#nowMs;
     this.#gaps.push(
-      fromMs === undefined ? { reason: 'before_first_start', untilMs } : { reason, fromMs, untilMs },
+      fromMs === undefined ? { reason: this.firstGapReason, untilMs } : { reason, fromMs, untilMs },
     );
   }
 
   /** Writes the unsaved entries, gaps and progress. Finished runs are also queued to have their output copied. */
   async save(progress: Partial<Progress> = {}): Promise<void> {
+    // A repair deletes the progress, so that the next round restores what the servers still have.
+    if (this.#database.files.reopenings !== this.#reopeningsAtStart)
+      throw new Error('it has just been reopened');
     const entries = [...this.#unsavedEntries.values()];
     this.#progress = { ...this.#progress, ...progress };
     const finished = entries
@@ -310,13 +318,16 @@ export class Archiver {
     const isSameCluster = stored?.clusterId === clusterId;
     const progress = isSameCluster ? stored : { ...stored, clusterId, after: 'start' };
     const round = new Round(this.#database, client, nowMs, progress, this.#changes);
-    if (progress.currentAsOfMs === undefined) round.addGap('before_first_start');
-    else if (!isSameCluster) round.addGap('restored');
+    if (progress.currentAsOfMs === undefined) {
+      const gaps = await this.#database.gaps();
+      if (gaps.some(({ reason }) => reason === 'damaged')) round.firstGapReason = 'damaged';
+      round.addGap(round.firstGapReason);
+    } else if (!isSameCluster) round.addGap('restored');
 
     const lastEvent = await client.get(lastEventKey, { timeoutMs });
     const lastEventVersion = `${clusterId} ${lastEvent?.revision} ${lastEvent?.changedAtMs}`;
     const isSweepDue = !isSameCluster || Math.abs(nowMs - this.#sweptAtMs) >= sweepEachMs;
-    const hasNewEvents = lastEventVersion !== this.#lastEventVersion;
+    const hasNewEvents = !isSameCluster || lastEventVersion !== this.#lastEventVersion;
     const isSaveDue = nowMs - (progress.currentAsOfMs ?? 0) >= saveEachMs;
     const hasWork = isSweepDue || hasNewEvents || isSaveDue;
     if (!hasWork) return nowMs;

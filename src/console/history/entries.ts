@@ -91,7 +91,8 @@ export interface HistoryDetails extends HistoryEntry {
 
 /** A time for which the history may be incomplete. It has no counts, because these would include hidden runs. */
 export interface HistoryGap {
-  readonly reason: 'before_first_start' | 'runs_missing' | 'details_missing' | 'restored' | 'retention';
+  readonly reason:
+    'before_first_start' | 'runs_missing' | 'details_missing' | 'restored' | 'retention' | 'damaged';
   readonly fromMs?: number;
   readonly untilMs: number;
   /** A sentence for people. */

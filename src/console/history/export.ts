@@ -3,7 +3,7 @@ import type { HistoryDatabase } from './database.ts';
 import type { HistoryAction, HistoryEntry } from './entries.ts';
 import { matchesName, matchingEntries, type HistoryQuery } from './matching.ts';
 import { shownDetails } from './records.ts';
-import { checkQuery, coverageOf } from './search.ts';
+import { checkQuery, currencyOf, gapsOf } from './search.ts';
 import type { HistoryReader } from './visibility.ts';
 
 /** `csv` has a row for each entry, and `csv-nodes` one for each of its nodes. */
@@ -119,7 +119,7 @@ async function* csvChunks(
     yield nodeRows.length > 0 ? nodeRows.join('') : row(entryCells, emptyNodeCells, parametersCell);
   }
   // Finally, a row for each period in which the history may be incomplete.
-  for (const { fromMs, untilMs, text } of (await coverageOf(database, query)).gaps) {
+  for (const { fromMs, untilMs, text } of await gapsOf(database, query)) {
     const gap: Readonly<Record<string, Cell>> = {
       started: time(fromMs),
       ended: time(untilMs),
@@ -135,14 +135,14 @@ async function* jsonChunks(
   reader: HistoryReader,
   query: HistoryQuery,
 ): AsyncGenerator<string> {
-  // Start with the object that lists the history's gaps, without its closing brace, so that the entries can be streamed into it.
-  yield `${JSON.stringify(await coverageOf(database, query)).slice(0, -1)},"entries":[`;
+  // Start with the object up to its open array, so that the entries can be streamed into it.
+  yield JSON.stringify({ ...(await currencyOf(database)), entries: [] }).slice(0, -']}'.length);
   let separator = '\n';
   for await (const { entry } of matchingEntries(database, reader, query)) {
     yield separator + JSON.stringify(shownDetails(entry, await database.details(entry.id)));
     separator = ',\n';
   }
-  yield '\n]}\n';
+  yield `\n],"gaps":${JSON.stringify(await gapsOf(database, query))}}\n`;
 }
 
 export const exportOf = (

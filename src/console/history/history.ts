@@ -4,7 +4,7 @@
  * Guarantees:
  * - A reader gets only the entries whose keys the reader's current policies allow. No count or cursor depends on other entries.
  * - Each event is archived once, even if the console is killed.
- * - What the console has missed or deleted is reported as a gap or a partial entry.
+ * - What the console has missed, deleted or lost to damage is reported as a gap or a partial entry.
  * - Output needs the same permission as on its node. Private streams are never read.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,6 +12,7 @@ import { dayMs, errorMessage } from '../../lib/values/index.ts';
 import type { Logger } from '../part.ts';
 import type { OutputSettings } from '../settings.ts';
 import { Archiver, type ArchiveClient } from './archiver.ts';
+import type { DamageLogger } from './checked-history.ts';
 import { HistoryDatabase } from './database.ts';
 import type { HistoryDetails } from './entries.ts';
 import { exportOf, type HistoryExport, type HistoryFormat } from './export.ts';
@@ -80,8 +81,13 @@ export class History {
     this.#retainDays = retainDays;
   }
 
-  static async open(directory: string, retainDays: number): Promise<History> {
-    return new History(await HistoryDatabase.open(directory), retainDays);
+  static async open(directory: string, retainDays: number, logger?: DamageLogger): Promise<History> {
+    return new History(await HistoryDatabase.open(directory, logger), retainDays);
+  }
+
+  /** True while damage is being repaired, and if it cannot be. */
+  get isDamaged(): boolean {
+    return this.#database.files.isDamaged;
   }
 
   close(): Promise<void> {
@@ -107,7 +113,7 @@ export class History {
 
   /** One round of `archive`. */
   async catchUp(client: ArchiveClient): Promise<void> {
-    await this.#database.recover();
+    await this.#database.files.recover();
     await upgradeHistory(client, this.#database, this.#output);
     // The archiver returns cluster time. Prune by the earlier of both clocks, so that one wrong clock cannot delete the history.
     const nowMs = Math.min(await this.#archiver.catchUp(client), Date.now());

@@ -1,7 +1,8 @@
 /** Finds the history's entries that match a query and that the reader may see, newest first. */
 import { wildcardMatcher } from '../../orchestration/plans/index.ts';
 import { principalDisplayName } from '../../orchestration/waits/index.ts';
-import type { HistoryDatabase, Index } from './database.ts';
+import type { HistoryDatabase } from './database.ts';
+import type { Index } from './rows.ts';
 import type { HistoryEntry, HistoryStatus } from './entries.ts';
 import { shownEntry, timePrefix, worstOutcomeByNode, type EntrySummary } from './records.ts';
 import { normalisedName } from './spellings.ts';

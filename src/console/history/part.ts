@@ -16,7 +16,7 @@ export const historyOf = (host: Host): Promise<History | undefined> => {
   const history =
     opened.get(settings) ??
     import('./history.ts').then(({ History }) =>
-      History.open(join(settings.data, 'history'), settings.history.retain_days),
+      History.open(join(settings.data, 'history'), settings.history.retain_days, host.logger),
     );
   opened.set(settings, history);
   return history;
@@ -43,6 +43,7 @@ export const startHistory: StartPart = async (host) => {
     signal,
   });
   return {
+    problem: () => (history.isDamaged ? "the history is damaged: see the console's log" : undefined),
     close: async () => {
       opened.delete(settings);
       await waitBriefly(archiving);

@@ -5,10 +5,11 @@
  * for each operation on one node; a search can group the runs of one Bolt process, and the reruns of one change.
  */
 import { boltGroupTitle } from '../../orchestration/plans/index.ts';
-import type { Gap, HistoryDatabase } from './database.ts';
+import type { HistoryDatabase } from './database.ts';
 import type { HistoryEntry, HistoryGap, HistoryStatus } from './entries.ts';
 import { matchingEntries, noUpperBound, type HistoryQuery, type Match } from './matching.ts';
 import { isEntryId } from './records.ts';
+import type { Gap } from './rows.ts';
 import type { HistoryReader } from './visibility.ts';
 
 export interface PageQuery extends HistoryQuery {
@@ -123,6 +124,8 @@ const gapText = ({ reason, fromMs = 0, untilMs }: Gap): string => {
       return `The cluster was restored or replaced ${between}. Runs of that time may be missing.`;
     case 'retention':
       return `Entries that started before ${timeText(untilMs)} have been deleted, as history.retain_days specifies.`;
+    case 'damaged':
+      return `This console found damage in its history at ${timeText(untilMs)}. Earlier entries, or their output, may be missing.`;
     default:
       return reason satisfies never;
   }
@@ -140,16 +143,19 @@ const mergeGaps = (gaps: readonly Gap[]): readonly Gap[] => {
   return merged;
 };
 
-export const coverageOf = async (
+/** Call it before reading the entries, which it vouches for. */
+export const currencyOf = async (database: HistoryDatabase): Promise<Omit<Coverage, 'gaps'>> => {
+  const { currentAsOfMs } = (await database.progress()) ?? {};
+  return currentAsOfMs === undefined ? {} : { currentAsOfMs };
+};
+
+/** Call it after reading the entries, because that may find damage. */
+export const gapsOf = async (
   database: HistoryDatabase,
   { fromMs = -Infinity, untilMs = Infinity }: HistoryQuery,
-): Promise<Coverage> => {
-  const { currentAsOfMs } = (await database.progress()) ?? {};
+): Promise<readonly HistoryGap[]> => {
   const gaps = (await database.gaps()).filter((gap) => gap.untilMs >= fromMs && (gap.fromMs ?? 0) < untilMs);
-  return {
-    gaps: mergeGaps(gaps).map((gap) => ({ ...gap, text: gapText(gap) })),
-    ...(currentAsOfMs !== undefined && { currentAsOfMs }),
-  };
+  return mergeGaps(gaps).map((gap) => ({ ...gap, text: gapText(gap) }));
 };
 
 export const searchPage = async (
@@ -159,13 +165,14 @@ export const searchPage = async (
 ): Promise<HistoryPage> => {
   checkQuery(query);
   const { limit = 50 } = query;
-  const coverage = await coverageOf(database, query);
+  const currency = await currencyOf(database);
+  const coverage = async (): Promise<Coverage> => ({ gaps: await gapsOf(database, query), ...currency });
   const entries: HistoryEntry[] = [];
   for await (const entry of groupedEntries(database, reader, query)) {
     // If the page is already full, this further entry shows that there is a next page.
     const lastOfFullPage = entries[limit - 1];
-    if (lastOfFullPage !== undefined) return { entries, next: lastOfFullPage.id, ...coverage };
+    if (lastOfFullPage !== undefined) return { entries, next: lastOfFullPage.id, ...(await coverage()) };
     entries.push(entry);
   }
-  return { entries, ...coverage };
+  return { entries, ...(await coverage()) };
 };

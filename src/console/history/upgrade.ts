@@ -51,10 +51,10 @@ export const upgradeHistory = async (
   database: HistoryDatabase,
   output: OutputStore,
 ): Promise<void> => {
-  if ((await database.reading((level) => level.get(upgradedKey))) !== undefined) return;
+  if ((await database.files.reading((level) => level.get(upgradedKey))) !== undefined) return;
   await removePrivateCauses(client, database, output);
   for await (const batch of database.find([`p/${autoRerunPlanName}`]))
     for (const { summary } of batch)
       if ((await output.status(summary.id)) === 'kept') await output.markAsRerun(summary.id);
-  await database.commit({ sync: true }, (batch) => void batch.put(upgradedKey, ''));
+  await database.files.commit({ sync: true }, (batch) => void batch.put(upgradedKey, ''));
 };

@@ -20,11 +20,12 @@ export const ownNames = (profile: string, settings: OrderSettings | undefined): 
 
 /**
  * The relay's certificate as PEM, without the CA certificates that may follow it in the file. Undefined if there is none, or it is
- * unreadable or not that of the key: the files can be replaced at any time, and may be half written.
+ * unreadable, not that of the key, or for another name than `certInUse`: the files can be replaced at any time, and may be half
+ * written.
  */
-export const ownCertificate = (profile: string): string | undefined => {
+export const ownCertificate = (profile: string, certInUse?: string): string | undefined => {
   try {
-    const { cert = '', key } = loadProfile(profile, mayHaveToken);
+    const { cert = '', key } = loadProfile(profile, mayHaveToken, certInUse);
     const [certificate] = certificatesIn(cert);
     const lacksKey = key !== undefined && certificate?.checkPrivateKey(createPrivateKey(key)) === false;
     return lacksKey ? undefined : certificate?.toString();

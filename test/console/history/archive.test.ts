@@ -12,6 +12,7 @@ import {
 } from '../../../src/client/index.ts';
 import type { ArchiveClient } from '../../../src/console/history/archiver.ts';
 import { History } from '../../../src/console/history/history.ts';
+import { CheckedLevel } from '../../../src/lib/leveldb/index.ts';
 import {
   autoRerunPlanName,
   planOfWork,
@@ -267,6 +268,7 @@ describe('the archive', () => {
     await history.close();
     const level = new Level(join(directory, 'one'));
     expect(await level.keys().all()).toEqual([
+      expect.stringMatching(/^batch\//),
       'format',
       expect.stringMatching(/^g\/.*retention$/),
       'progress',
@@ -291,7 +293,7 @@ describe('the archive', () => {
     const batch = vi
       .spyOn(Level.prototype, 'batch')
       .mockReturnValueOnce({ put() {}, del() {}, write: tornWrite } as never);
-    const reopen = vi.spyOn(Level.prototype, 'open');
+    const reopen = vi.spyOn(CheckedLevel, 'open');
     await write('ann', failedRun('during'));
     await expect(catchUp(history)).rejects.toThrow('No space left');
     batch.mockRestore();

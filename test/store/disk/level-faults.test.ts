@@ -146,13 +146,13 @@ test.each(['commit', 'compact'])(
   "the history's %s waits for an earlier read",
   async (kind) => {
     const [history, level] = await withLevel((directory) => HistoryDatabase.open(directory));
-    const reading = history.reading(async () => {
+    const reading = history.files.reading(async () => {
       for (let turn = 0; turn < 2000; turn += 1) await level.get('format');
       return { value: await level.get('key'), tables: tablesIn(level.location) };
     });
     await (kind === 'commit'
-      ? history.commit({ sync: false }, (batch) => void batch.put('key', 'value'))
-      : history.compact('a', 'z'));
+      ? history.files.commit({ sync: false }, (batch) => void batch.put('key', 'value'))
+      : history.files.compact('a', 'z'));
     expect(await reading).toEqual({ value: undefined, tables: [] });
     await history.close();
   },

@@ -4,9 +4,22 @@
  * A finished run is queued until its orders' results have been read from the servers. Further output is then fetched from the nodes.
  */
 import { promisify } from 'node:util';
-import { gunzip, gzip } from 'node:zlib';
-import type { Batch, HistoryDatabase } from '../database.ts';
+import { gzip } from 'node:zlib';
+import type { Batch } from '../checked-history.ts';
+import { putRecord, type HistoryDatabase } from '../database.ts';
 import { timePrefix } from '../records.ts';
+import {
+  fetchKey,
+  keptStatus,
+  outputKey,
+  prefixes,
+  queuedKey,
+  rerunKey,
+  runSizeKey,
+  statusKey,
+  totalSizeKey,
+  uncompressOutput,
+} from './keys.ts';
 import type { NodeOutput, RunProblem } from './records.ts';
 
 /** A node that is due to be asked for a run's output. `key` is the database key that scheduled the fetch. */
@@ -20,24 +33,6 @@ export interface OutputToSave {
   readonly id: string;
   readonly output: NodeOutput;
 }
-
-// The database keys. `id` is the id of the run's history entry, and sorts by time.
-const prefixes = { queued: 'q', status: 'z', output: 't', fetch: 'w', runSize: 'y', rerun: 'x' } as const;
-/** Exists while the run is queued. Its value is empty. */
-const queuedKey = (id: string): string => `${prefixes.queued}/${id}`;
-/** Written when the run leaves the queue. Holds `keptStatus`, or the `RunProblem` that says why the output is not kept. */
-const statusKey = (id: string): string => `${prefixes.status}/${id}`;
-const keptStatus = '';
-/** Holds the node's output, as compressed JSON. */
-const outputKey = (id: string, node: string): string => `${prefixes.output}/${id}/${node}`;
-/** Schedules a fetch of the node's output. Its value is empty. */
-const fetchKey = (dueAtMs: number, id: string, node: string): string =>
-  `${prefixes.fetch}/${timePrefix(dueAtMs)}/${id}/${node}`;
-/** These two hold the compressed size of one run's output, and of all runs' output. */
-const runSizeKey = (id: string): string => `${prefixes.runSize}/${id}`;
-const totalSizeKey = 'output-bytes';
-/** Exists while an automatic rerun has output. Its value is empty. */
-const rerunKey = (id: string): string => `${prefixes.rerun}/${id}`;
 
 const withoutPrefix = (key: string): string => key.slice(key.indexOf('/') + 1);
 
@@ -60,19 +55,19 @@ export class OutputStore {
   }
 
   #get(key: string): Promise<string | undefined> {
-    return this.#database.reading((level) => level.get(key));
+    return this.#database.files.reading((level) => level.get(key));
   }
 
   #getBytes(key: string): Promise<Buffer | undefined> {
-    return this.#database.reading((level) => level.get<string, Buffer>(key, binary));
+    return this.#database.files.reading((level) => level.get<string, Buffer>(key, binary));
   }
 
   #keys(range: { readonly gt: string; readonly lt: string }, limit = Infinity): Promise<string[]> {
-    return this.#database.reading((level) => level.keys({ ...range, limit }).all());
+    return this.#database.files.reading((level) => level.keys({ ...range, limit }).all());
   }
 
   async #getNumber(key: string): Promise<number> {
-    return Number((await this.#get(key)) ?? 0);
+    return (await this.#database.read<number>(key)) ?? 0;
   }
 
   totalBytes(): Promise<number> {
@@ -88,14 +83,19 @@ export class OutputStore {
     return status === keptStatus ? 'kept' : status;
   }
 
-  async node(id: string, node: string): Promise<NodeOutput | undefined> {
-    const bytes = await this.#getBytes(outputKey(id, node));
-    return bytes && (JSON.parse((await promisify(gunzip)(bytes)).toString()) as NodeOutput);
+  node(id: string, node: string): Promise<NodeOutput | undefined> {
+    const key = outputKey(id, node);
+    return this.#database.files.reading(async (level) => {
+      const bytes: Buffer | undefined = await level.get<string, Buffer>(key, binary);
+      return bytes === undefined
+        ? undefined
+        : (JSON.parse((await uncompressOutput(key, bytes)).toString()) as NodeOutput);
+    });
   }
 
   /** Makes the run's output the first to be deleted when space runs out. */
   markAsRerun(id: string): Promise<void> {
-    return this.#database.commit({ sync: false }, (batch) => void batch.put(rerunKey(id), ''));
+    return this.#database.files.commit({ sync: false }, (batch) => void batch.put(rerunKey(id), ''));
   }
 
   async queuedRunIds(limit: number): Promise<readonly string[]> {
@@ -151,13 +151,12 @@ export class OutputStore {
       for (const sizeKey of [runSizeKey(id), totalSizeKey])
         growthBySizeKey.set(sizeKey, (growthBySizeKey.get(sizeKey) ?? 0) + added);
     }
-    await this.#database.commit({ sync: false }, async (batch) => {
+    await this.#database.files.commit({ sync: false }, async (batch) => {
       markDone(batch);
       for (const [key, bytes] of values) batch.put(key, bytes, binary);
       for (const { id, output } of outputs)
         if (output.dueAtMs !== undefined) batch.put(fetchKey(output.dueAtMs, id, output.node), '');
-      for (const [key, added] of growthBySizeKey)
-        batch.put(key, String((await this.#getNumber(key)) + added));
+      for (const [key, added] of growthBySizeKey) putRecord(batch, key, (await this.#getNumber(key)) + added);
     });
   }
 
@@ -165,11 +164,11 @@ export class OutputStore {
   async delete(id: string, problem: RunProblem): Promise<void> {
     const range = keysUnder(`${prefixes.output}/${id}`);
     const bytes = await this.#getNumber(runSizeKey(id));
-    await this.#database.commit({ sync: false }, async (batch) => {
+    await this.#database.files.commit({ sync: false }, async (batch) => {
       for (const key of await this.#keys(range)) batch.del(key);
       batch.del(runSizeKey(id));
       batch.del(rerunKey(id));
-      batch.put(totalSizeKey, String((await this.totalBytes()) - bytes));
+      putRecord(batch, totalSizeKey, (await this.totalBytes()) - bytes);
       const isRunInHistory = (await this.#database.summary(id)) !== undefined;
       if (isRunInHistory) batch.put(statusKey(id), problem);
       else batch.del(statusKey(id));
@@ -178,6 +177,6 @@ export class OutputStore {
     if (range.lt > this.#deletedBefore) this.#deletedBefore = range.lt;
     if (this.#deletedBytes < compactEachBytes) return;
     this.#deletedBytes = 0;
-    await this.#database.compact(`${prefixes.output}/`, this.#deletedBefore);
+    await this.#database.files.compact(`${prefixes.output}/`, this.#deletedBefore);
   }
 }
