@@ -8,8 +8,8 @@ import { batchRecordPrefix, type CheckedLevel } from '../lib/leveldb/index.ts';
 import { reportDamage } from './damage-report.ts';
 import { countIn, kindOf, type RecordTotals } from './record-totals.ts';
 
-/** These decide whether a cached value may be served. */
-const cacheKinds = ['cache', 'identity', 'refused', 'anchor'];
+/** These decide whether a cached value may be served. A queued write may have replaced it. */
+const cacheKinds = ['cache', 'queue', 'identity', 'refused', 'anchor'];
 /** These say which queued writes may have been sent. */
 const sendingKinds = ['outcome', 'mark', 'doubtful', 'next'];
 

@@ -1,4 +1,5 @@
 import { execFile, spawn, spawnSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
@@ -55,6 +56,8 @@ async function listen(
   resumed: () => number;
   /** The names in the clients' certificates, in the order of their connections. */
   names: string[];
+  /** The fingerprints of those certificates. */
+  fingerprints: string[];
   closeAll: () => void;
 }> {
   const server = createServer({
@@ -69,9 +72,11 @@ async function listen(
   let mask: Buffer | undefined;
   let resumed = 0;
   const names: string[] = [];
+  const fingerprints: string[] = [];
   server.on('secureConnection', (socket) => {
     if (socket.isSessionReused()) resumed += 1;
     names.push(String(socket.getPeerCertificate().subject.CN));
+    fingerprints.push(socket.getPeerCertificate().fingerprint256);
   });
   server.on('upgrade', (request, socket, head) => {
     if (status !== undefined) {
@@ -108,6 +113,7 @@ async function listen(
     mask: () => mask,
     resumed: () => resumed,
     names,
+    fingerprints,
     closeAll,
   };
 }
@@ -231,7 +237,7 @@ describe('over real TLS', () => {
     const made = connectWithProfile(join(directory, 'profile.yaml'));
     clients.push(made);
     await made.get('a');
-    const renewed = await issue(agentsCa, { cn: 'renewed', client: true });
+    const renewed = await issue(agentsCa, { cn: 'web1', client: true });
     // Between the two files the profile is invalid, and the client continues with what it has.
     write('cert.pem', renewed.cert);
     server.closeAll();
@@ -241,7 +247,7 @@ describe('over real TLS', () => {
     server.closeAll();
     await expect.poll(() => server.names).toHaveLength(3);
     await made.get('a');
-    expect(server.names).toEqual(['web1', 'web1', 'renewed']);
+    expect(server.fingerprints.indexOf(new X509Certificate(renewed.cert).fingerprint256)).toBe(2);
     rmSync(directory, { recursive: true });
   });
 
@@ -270,7 +276,7 @@ describe('over real TLS', () => {
     const made = connectWithProfile(join(directory, 'profile.yaml'), { logger });
     clients.push(made);
     await made.get('a');
-    const renewed = await issue(agentsCa, { cn: 'renewed', server: ['web1'] });
+    const renewed = await issue(agentsCa, { cn: 'web1', server: ['web1'] });
     write('cert.pem', renewed.cert);
     write('key.pem', renewed.key);
     server.closeAll();
@@ -286,7 +292,7 @@ describe('over real TLS', () => {
     const server = await listen();
     const { directory, write } = profileFor(server.endpoint);
     write('token', 'a.b.c');
-    const renewed = await issue(agentsCa, { cn: 'renewed', client: true });
+    const renewed = await issue(agentsCa, { cn: 'web1', client: true });
     const before = process.cwd();
     process.chdir(directory);
     const made = connectWithProfile('profile.yaml', { tokenFile: 'token' });
@@ -295,7 +301,7 @@ describe('over real TLS', () => {
     write('cert.pem', renewed.cert);
     write('key.pem', renewed.key);
     await made.get('a');
-    expect(server.names).toEqual(['renewed']);
+    expect(server.fingerprints).toEqual([new X509Certificate(renewed.cert).fingerprint256]);
     rmSync(directory, { recursive: true });
   });
 

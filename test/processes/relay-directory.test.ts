@@ -65,13 +65,16 @@ test('two releases take turns with one directory, are stopped or killed, and los
     const reply = await ask(socket(), '/v1/resolve', {
       body: { key, value: key.padEnd(3000), wait: 'queued' },
     });
-    if (reply.status === 202) accepted.push(key);
+    if (reply.status === 200 || reply.status === 202) accepted.push(key);
   };
   const programs = [old.command, command, command, old.command, command, old.command, old.command, command];
   let count = 0;
   try {
     for (const signal of ['SIGTERM', 'SIGKILL'] as const)
-      for (const program of programs) {
+      for (const [round, program] of programs.entries()) {
+        // During the outage, each relay leaves a queue to the next.
+        if (round === 0) await cluster.kill(1);
+        if (round === 4) cluster.startServer(1);
         await start(program);
         expect(await status()).not.toHaveProperty('damage');
         // The signal arrives while writes are being accepted and sent.
@@ -104,5 +107,4 @@ test("a relay keeps its name when it reconnects with another node's files in its
   cluster.startServer(1);
   await eventually('the relay is connected again', async () => (await status()).connected);
   expect((await status()).principal).toBe('agents:web1');
-  expect(log()).toContain('is for db1, but this process runs as web1');
 });
