@@ -97,9 +97,10 @@ test('a batch is synced if somebody waits for that', async () => {
   });
   const batches = vi.spyOn(Level.prototype, 'batch').mockImplementation(function (this: unknown) {
     const operations: unknown[] = [];
+    const isRecord = (name: unknown): boolean => !String(name).startsWith('batch/');
     const batch = {
-      put: (...put: unknown[]) => operations.push(put),
-      del: (...removed: unknown[]) => operations.push(removed),
+      put: (name: string, text: string) => isRecord(name) && operations.push([name, text.trimEnd()]),
+      del: (name: string) => isRecord(name) && operations.push([name]),
       write: (options: unknown) => Promise.resolve(writes.push([operations, options])),
     };
     return batch as never;

@@ -92,8 +92,8 @@ export class CheckedLevel {
   readonly #flusher: LevelFlusher;
   readonly #mark: SyncedMark;
   #batchNumber = 0;
-  /** The records of earlier batches, which the next one deletes. As bytes, because a damaged key may be no valid text. */
-  #earlierRecords: readonly Buffer[] = [];
+  /** The batch records that were found at the start, which the first batch deletes. As bytes, because a damaged key may be no valid text. */
+  #foundRecords: readonly Buffer[] = [];
   #noteAtStartup: string | undefined;
 
   private constructor(level: Level, damage: DamageFolder) {
@@ -128,7 +128,7 @@ export class CheckedLevel {
   async #findLostBatches(): Promise<void> {
     const range = { gt: Buffer.from(batchRecordPrefix), lt: Buffer.from('batch0'), keyEncoding: 'buffer' };
     const records = await this.level.iterator<Buffer, string>(range).all();
-    this.#earlierRecords = records.map(([key]) => key);
+    this.#foundRecords = records.map(([key]) => key);
     const [name = '', record = ''] = records.at(-1)?.map(String) ?? [];
     const note = /^batch\/\d{16}$/.test(name) ? verifyText(name, record) : undefined;
     const lastNumber = note === undefined ? 0 : Number(name.slice(batchRecordPrefix.length));
@@ -150,11 +150,12 @@ export class CheckedLevel {
     // An unsynced batch keeps the number, because a power failure may lose it.
     const number = this.#batchNumber + Number(sync);
     const name = batchRecordName(number);
-    for (const key of this.#earlierRecords) batch.del<Buffer>(key, { keyEncoding: 'buffer' });
+    for (const key of this.#foundRecords) batch.del<Buffer>(key, { keyEncoding: 'buffer' });
+    if (sync) batch.del(batchRecordName(this.#batchNumber));
     batch.put(name, withTextChecksum(name, note));
     await this.#flusher.write(() => batch.write({ sync }));
     this.#batchNumber = number;
-    this.#earlierRecords = [Buffer.from(name)];
+    this.#foundRecords = [];
     if (sync) this.#mark.write(number);
   }
 
