@@ -967,4 +967,12 @@ components:
         cache: { type: object, properties: { entries: { type: integer }, bytes: { type: integer } } }
         prefetched: { type: integer, description: The number of followed keys }
         version: { type: string }
+        damage:
+          type: object
+          description: Present after the relay has found its directory damaged, until an operator removes the report
+          required: [lost_writes, message]
+          properties:
+            lost_writes:
+              { type: [integer, 'null'], description: Accepted writes that are lost; null if unknown }
+            message: { type: string }
         last_error: { type: object, properties: { code: { type: string }, message: { type: string } } }

@@ -79,7 +79,7 @@ export const versionOfSources = (root, series, given = '') => {
   // The Puppet module recognizes its own sources by a version of the form MAJOR.MINOR.0.
   if (!valid.test(given) || /^\d+\.\d+\.0$/.test(given))
     throw new Error(
-      `FUTURESTORE_VERSION is "${given}": use a version such as 0.5.3100 or 0.5.3100+site.1, whose third number is not 0`,
+      `FUTURESTORE_VERSION is "${given}": use a version such as 0.6.3200 or 0.6.3200+site.1, whose third number is not 0`,
     );
   return given;
 };

@@ -43,7 +43,7 @@ const mayImport: Record<string, readonly string[]> = {
   'lib/groups': [],
   'lib/http': ['lib/values'],
   'lib/issuing': ['lib/certificates', 'lib/values'],
-  'lib/leveldb': ['lib/values'],
+  'lib/leveldb': ['lib/checksums', 'lib/values'],
   'lib/mounts': [],
   'lib/network': [],
   'lib/signals': [],

@@ -13,12 +13,12 @@ const usage = `npm run package -- [options]
   --key ID               sign with this gpg key, and make the output an apt and dnf repository
   --architecture NAME    ${known.join(' or ')}; can be repeated (default: both)
   --without-node         depend on the system's Node.js instead of bundling one
-  --tag TAG              fail unless this git tag, such as v0.5.0, names the version
+  --tag TAG              fail unless this git tag, such as v0.6.0, names the version
   --output DIR           (default: dist/packages)`;
 
 const report = (line: string): void => void process.stdout.write(`${line}\n`);
 
-/** A series' first release is tagged `v0.5.0`, and a later one by its version, such as `v0.5.3200`. */
+/** A series' first release is tagged `v0.6.0`, and a later one by its version, such as `v0.6.3300`. */
 const checkTag = (tag: string, version: string): void => {
   const [number = ''] = version.split('+');
   const tags = [`v${number.replace(/^(\d+\.\d+).*/, '$1.0')}`, `v${number}`];

@@ -77,7 +77,7 @@ import type { Subscription } from './subscription.ts';
 const defaults = { sessionGraceMs: 60_000, connectTimeoutMs: 10_000, closeGraceMs: 2_000 };
 
 /** Follows the major and minor version in package.json. Servers only log it. */
-const clientVersion = '0.5.0';
+const clientVersion = '0.6.0';
 
 export class Client extends AdminClient {
   readonly #environment: ClientEnvironment;

@@ -102,7 +102,7 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
   const profile = loadProfile(file, hasToken);
   // The files are read again later, when the program may have another working directory.
   const profilePath = resolve(file);
-  const reloadProfile = (): Profile => loadProfile(profilePath, hasToken);
+  const reloadProfile = (): Profile => loadProfile(profilePath, hasToken, profile.cert);
   const token = tokenSourceOf(profile, tokenFile, clientOptions.token);
   const memoryDirectory = rememberServersIn === undefined ? undefined : resolve(rememberServersIn);
   const serversOf = ({ endpoints, ca, learnServers = true }: Profile): ServerSettings => ({
@@ -123,7 +123,7 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
         ...(token !== undefined && { token }),
       },
       current,
-      async () => (await import('./seal-files.ts')).sealsOfProfile(profilePath),
+      async () => (await import('./seal-files.ts')).sealsOfProfile(profilePath, profile),
     );
   } catch (error) {
     if (!(error instanceof FuturestoreError)) throw error;

@@ -102,7 +102,7 @@ db1   connected    changed 5h ago
       status: () => Promise.reject(new FuturestoreError('PERMISSION_DENIED', 'no policy allows it')),
     };
     const { stdout, stderr } = await runCommand(['nodes'], { client });
-    expect([stdout, stderr]).toEqual([expect.stringContaining('version 0.1.0 is behind 0.5.'), '']);
+    expect([stdout, stderr]).toEqual([expect.stringContaining('version 0.1.0 is behind 0.6.'), '']);
   });
 
   test('says why the table may be empty', async () => {

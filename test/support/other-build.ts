@@ -49,7 +49,7 @@ export const firstWithQueue = '53b0a31b';
 export const lastWithoutRelayChecksums = 'fd5c2054';
 
 /** The release that most sites upgrade from. Move it with each release. */
-export const previousRelease = '0e01146a';
+export const previousRelease = 'fd5c2054';
 
 export interface OtherBuild {
   readonly commit: string;

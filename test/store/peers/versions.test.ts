@@ -7,7 +7,7 @@ import { batchOf, heartbeat, nameOf, one, Ports, startPair, startPeer, two } fro
 import { answersTo, hello, letIn, RawListener } from './raw.ts';
 
 test('a series has one peer protocol, so a new protocol needs a new minor version', () => {
-  const protocols: Record<string, number> = { '0.5.0': 15 };
+  const protocols: Record<string, number> = { '0.5.0': 15, '0.6.0': 15 };
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
   expect(peerProtocolVersion).toBe(protocols[version]);
 });
