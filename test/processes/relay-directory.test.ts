@@ -59,7 +59,10 @@ test('two releases take turns with one directory, are stopped or killed, and los
   skip,
 }) => {
   const old = await buildOf(lastWithoutRelayChecksums);
-  if (typeof old === 'string') return skip(old);
+  if (typeof old === 'string') {
+    skip(old);
+    return;
+  }
   const accepted: string[] = [];
   const write = async (key: string): Promise<void> => {
     const reply = await ask(socket(), '/v1/resolve', {

@@ -21,7 +21,11 @@ export const replaceFile = async (path: string, content: string | Buffer): Promi
   }
   await rename(`${path}.new`, path);
   const directory = await open(dirname(path));
-  await directory.sync().finally(() => directory.close());
+  try {
+    await directory.sync();
+  } finally {
+    await directory.close();
+  }
 };
 
 export class DamageFolder {

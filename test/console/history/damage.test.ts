@@ -32,7 +32,11 @@ afterEach(() => rmSync(parent, { recursive: true }));
 const logger = { error: (_: object, text: string): void => void errors.push(text) };
 const using = async <Result>(use: (history: History) => Promise<Result>): Promise<Result> => {
   const history = await History.open(directory, 400, logger);
-  return use(history).finally(() => history.close());
+  try {
+    return await use(history);
+  } finally {
+    await history.close();
+  }
 };
 
 const runs = (count: number): MadeRun[] =>
@@ -132,7 +136,7 @@ test('damaged output is dropped, and no longer counts as used space', async () =
   await store.dequeue(id, outputs);
   const bytes = await store.totalBytes();
   await database.files.compact('a', 'z');
-  const [table = ''] = filesOf(directory, '.ldb').filter((path) => statSync(path).size > 60_000);
+  const table = filesOf(directory, '.ldb').find((path) => statSync(path).size > 60_000) ?? '';
   flipBit(table, Math.round(statSync(table).size / 2));
   const kept = await Promise.all(outputs.map(async ({ node }) => (await store.node(id, node))?.node));
   expect(kept).toEqual(['web1', undefined, 'web3']);
