@@ -198,6 +198,8 @@ describe('outside of protocol/keys', () => {
     'orchestration/work/task-library.ts': 1,
     'relay/orders/puppet-server.ts': 1,
     'relay/lease-records.ts': 1,
+    'relay/record-totals.ts': 1,
+    'relay/state-check.ts': 1,
   };
 
   test('no code builds or parses the key of a record', () => {

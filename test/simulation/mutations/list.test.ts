@@ -19,6 +19,7 @@ describe('the mutations', () => {
     );
     const run = [
       'client',
+      'lib',
       'orchestration/operations',
       'orchestration/orchestrator',
       'orchestration/plans',
