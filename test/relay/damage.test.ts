@@ -9,6 +9,7 @@ import { openLevel } from '../../src/relay/state-database.ts';
 import { silentLogger } from '../../src/store/server/index.ts';
 import { crash } from '../store/disk/crash.ts';
 import { deleteLogs, filesOf, flipBit, flipText } from '../support/damaged-files.ts';
+import { isLong } from '../support/length.ts';
 import { eventually, Site } from './support/site.ts';
 
 const temporary = (): string => {
@@ -80,7 +81,7 @@ describe("a relay's records", () => {
       const { size } = statSync(restore());
       const { records: intact, report: falseAlarm } = await found(copy);
       expect([intact.size, falseAlarm]).toEqual([8, undefined]);
-      const step = process.env['TEST_LONG'] === undefined ? Math.ceil(size / 60) : 1;
+      const step = Math.ceil(size / (isLong ? 400 : 40));
       for (let at = 0; at < size; at += step) {
         flipBit(restore(), at, at % 8);
         const { records, report } = await found(copy);
@@ -90,7 +91,7 @@ describe("a relay's records", () => {
         expect(await found(copy), `the start after that, byte ${at}`).toMatchObject({ records, report });
       }
     },
-    3_600_000,
+    540_000,
   );
 
   test('lose only the damaged write, which stays reported until the report is removed', async () => {

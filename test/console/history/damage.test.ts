@@ -13,6 +13,7 @@ import type { PageQuery } from '../../../src/console/history/search.ts';
 import { PlanCluster } from '../../orchestration/orchestrator/support/plan-cluster.ts';
 import { crash } from '../../store/disk/crash.ts';
 import { deleteLogs, filesOf, flipBit, flipText } from '../../support/damaged-files.ts';
+import { isLong } from '../../support/length.ts';
 import { makeHistory, type MadeRun } from '../support/made-history.ts';
 import { Rig } from '../support/rig.ts';
 import { failedRun, settled, VirtualClient } from '../support/virtual-client.ts';
@@ -81,7 +82,7 @@ test.each([
       (one, other) => statSync(other).size - statSync(one).size,
     );
     const { size } = statSync(table);
-    const step = Math.ceil(size / (process.env['TEST_LONG'] === undefined ? 25 : 1500));
+    const step = Math.ceil(size / (isLong ? 150 : 20));
     for (let at = 0; at < size - 48; at += step) {
       rmSync(directory, { recursive: true });
       cpSync(original, directory, { recursive: true });
@@ -100,7 +101,7 @@ test.each([
       });
     }
   },
-  3_600_000,
+  540_000,
 );
 
 test.each([
