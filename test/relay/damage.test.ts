@@ -229,7 +229,7 @@ test('a relay sends the intact writes, serves no damaged value, and reports the 
 
   const errors: string[] = [];
   const relay = await site.relay({ logger: { ...silentLogger, error: (_, text) => void errors.push(text) } });
-  expect((await relay.ask('/v1/futures/shared/db')).status).toBe(503);
+  expect((await relay.ask('/v1/futures/shared/db?timeout_ms=500')).status).toBe(503);
   await site.back();
   await eventually('the queue is empty', async () => (await relay.status()).queue.entries === 0);
   const { futures } = await site.connect().list('shared/*');
