@@ -313,6 +313,15 @@ describe('a cached value', () => {
     await command('relay', ['get', 'nodes/a']);
   });
 
+  test('of a followed key stays on the fast path while the relay is connected', async () => {
+    await relay.ask('/v1/prefetch', { keys: ['nodes/a'] });
+    await eventually('the cache answers', async () => {
+      const { body } = await relay.ask('/v1/await', { keys: ['nodes/a'] });
+      return (body as { from?: string }).from === 'cache';
+    });
+    await eventually('the fast path answers', () => isQuick('await'));
+  });
+
   test('is printed in an outage only with --stale', async () => {
     await startOutage();
     for (const words of reads) {

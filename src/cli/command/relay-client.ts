@@ -32,7 +32,8 @@ import { errorFromJson, eventFromJson, futureFromJson, operationAsJson } from '.
 import type { JsonEvent, JsonFuture } from './relay-json.ts';
 import { mirrorThroughRelay } from './relay-mirror.ts';
 import { currentAnswer, futuresOf } from './relay-reads.ts';
-import type { ReadAnswer, ReadLimits, RelayConnection } from './relay-reads.ts';
+import type { ReadAnswer, ReadLimits } from './relay-reads.ts';
+import type { RelayConnection } from './relay-connection.ts';
 import { RelayStream } from './relay-stream.ts';
 
 /** The response to GET /v1/status. */

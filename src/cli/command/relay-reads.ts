@@ -4,21 +4,14 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FuturestoreError } from '../../protocol/index.ts';
-import type { JsonError, JsonFuture } from './relay-json.ts';
+import { stayedConnected, type RelayConnection } from './relay-connection.ts';
+import type { JsonFuture } from './relay-json.ts';
 
 /** The response to a read. */
 export interface ReadAnswer {
   readonly future?: JsonFuture;
   readonly futures?: readonly JsonFuture[];
   readonly from?: 'cache';
-}
-
-/** A part of the response to GET /v1/status. */
-export interface RelayConnection {
-  readonly connected: boolean;
-  /** When `connected` last changed. */
-  readonly since: string;
-  readonly last_error?: JsonError;
 }
 
 export interface ReadLimits {
@@ -44,9 +37,8 @@ export const currentAnswer = async (
   for (let limitMs = timeoutMs; ; limitMs &&= Math.max(1, leftMs())) {
     const answer = await ask(limitMs);
     if (answer.from !== 'cache') return answer;
-    // A connected relay also answers awaits of the keys that it follows. Those are current if it was connected throughout the request.
     const after = await connection();
-    if (after.connected && before?.connected === true && before.since === after.since) return answer;
+    if (stayedConnected(before, after)) return answer;
     before = after;
     if (after.connected) continue;
     if (leftMs() <= 0) throw onlyCachedError(answer, after);

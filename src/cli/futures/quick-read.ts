@@ -1,9 +1,10 @@
 /**
  * A fast path for `futurestore get KEY` and `await KEY` through a relay, which scripts call repeatedly. Anything
- * unusual is left to the full program: other options, a key without a value, a cached value, or a relay that does not respond.
+ * unusual is left to the full program: other options, a key without a value, an outage, or a relay that does not respond.
  */
 import { createConnection } from 'node:net';
 import type { CommandEnvironment } from '../command/environment.ts';
+import { stayedConnected, type RelayConnection } from '../command/relay-connection.ts';
 
 const socketTimeoutMs = 1_000;
 /** The fast path only serves values that already exist. The full program does any longer wait. */
@@ -30,8 +31,10 @@ const keyOf = (words: readonly string[]): string | undefined => {
   return more.length === 0 && plainKey.test(key) ? key : undefined;
 };
 
+const headers = 'Host: relay\r\nConnection: close\r\n';
+const statusRequest = `GET /v1/status HTTP/1.1\r\n${headers}\r\n`;
+
 const requestOf = (verb: string, key: string): string => {
-  const headers = 'Host: relay\r\nConnection: close\r\n';
   if (verb === 'get') return `GET /v1/futures/${encodeURIComponent(key)} HTTP/1.1\r\n${headers}\r\n`;
   const body = JSON.stringify({ keys: [key], timeout_ms: awaitTimeoutMs });
   const contentHeaders = `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n`;
@@ -39,7 +42,7 @@ const requestOf = (verb: string, key: string): string => {
 };
 
 /** Rejects unless the relay answers with status 200 and complete JSON. */
-const ask = async (path: string, request: string): Promise<RelayAnswer> => {
+const ask = async <Answer>(path: string, request: string): Promise<Answer> => {
   const chunks: Buffer[] = [];
   const socket = createConnection(path);
   await new Promise<void>((resolve, reject) => {
@@ -48,7 +51,16 @@ const ask = async (path: string, request: string): Promise<RelayAnswer> => {
   }).finally(() => socket.destroy());
   const response = Buffer.concat(chunks).toString();
   if (!response.startsWith('HTTP/1.1 200 ')) throw new Error('another status');
-  return JSON.parse(response.slice(response.indexOf('\r\n\r\n'))) as RelayAnswer;
+  return JSON.parse(response.slice(response.indexOf('\r\n\r\n'))) as Answer;
+};
+
+/** Undefined if the relay has only a cached value that may be outdated. */
+const currentAnswer = async (path: string, request: string): Promise<RelayAnswer | undefined> => {
+  const first = await ask<RelayAnswer>(path, request);
+  if (first.from !== 'cache') return first;
+  const before = await ask<RelayConnection>(path, statusRequest);
+  const second = await ask<RelayAnswer>(path, request);
+  return stayedConnected(before, await ask<RelayConnection>(path, statusRequest)) ? second : undefined;
 };
 
 /** Prints the value. Returns false, having printed nothing, if the full program must handle the command. */
@@ -60,9 +72,9 @@ export const quickRead = async (
   const key = keyOf(words);
   if (key === undefined) return false;
   // Errors are left to the full program, which repeats the request.
-  const answer = await ask(socket, requestOf(verb, key)).catch(() => undefined);
+  const answer = await currentAnswer(socket, requestOf(verb, key)).catch(() => undefined);
   const { state, value, valueBase64 = '', sealedProblem } = answer?.future ?? answer?.futures?.[0] ?? {};
-  if (state !== 'resolved' || sealedProblem !== undefined || answer?.from === 'cache') return false;
+  if (state !== 'resolved' || sealedProblem !== undefined) return false;
   environment.stdout.write(value ?? Buffer.from(valueBase64, 'base64'));
   if (environment.stdout.isTTY === true) environment.stdout.write('\n');
   return true;
