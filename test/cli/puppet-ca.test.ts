@@ -1,6 +1,6 @@
 /** A new cluster that lets the nodes of a Puppet server in. */
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -87,7 +87,14 @@ test("unpacking a server's files again keeps the list that its host has refreshe
   };
   const first = readFileSync(at('ca_crl.pem'), 'utf8');
   const kept = ['refreshed', expect.stringContaining('add --with-crl if the host lacks it') as string];
+  const hourPasses = (): void => {
+    const then = new Date(Date.now() - 3_601_000);
+    utimesSync(at('again', 'server-1', 'packed-crls'), then, then);
+  };
   expect(await unpack('server-1')).toEqual([first, '']);
+  // The first archive may not have arrived.
+  expect(await unpack('server-1')).toEqual([first, '']);
+  hourPasses();
   expect(await unpack('server-1')).toEqual(kept);
   expect(await unpack('server-1')).toEqual(kept);
   expect(await unpack('server-1', '--with-crl')).toEqual([first, '']);
@@ -96,6 +103,7 @@ test("unpacking a server's files again keeps the list that its host has refreshe
   const changed = await makeRevocationList(await makeAuthority('CN=Puppet CA: puppet.example.com'));
   writeFileSync(at('again', 'ca', 'puppet-crl.pem'), changed);
   expect(await unpack('server-1')).toEqual([changed, '']);
+  hourPasses();
   expect(await unpack('server-1')).toEqual(kept);
 });
 

@@ -34,7 +34,7 @@ const hostFiles = async (
     );
   if (options.withData !== true && data !== undefined)
     stderr.write(`futurestore: ${data} is not included: add --with-data if the host lacks it\n`);
-  const packedLists = new PackedLists(host);
+  const packedLists = new PackedLists(host, Date.now());
   // A restored server gets a new /etc/futurestore, so it has no list to keep.
   const omitted =
     (options.withCrl ?? options.withData) ? [] : settings.filter((file) => packedLists.has(file));

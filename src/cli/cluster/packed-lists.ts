@@ -3,12 +3,15 @@
  * replace a newer one, and after a restart the server would accept revoked certificates. A list that has changed is packed again.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { readText } from '../daemons/server-files.ts';
 import type { Host, HostFile } from './host-files.ts';
+
+/** Nobody knows whether an archive has arrived, so a failed installation must get the list again. Hosts refresh it hourly. */
+const retryMs = 3_600_000;
 
 /** The list's checksum and its path on the host. Undefined for other files. */
 const lineOf = ({ path, content }: HostFile): string | undefined => {
@@ -23,15 +26,18 @@ export class PackedLists {
   /** Next to the server's server.yaml, so a replaced or restored server starts without one. */
   readonly #file: string;
   readonly #text: string;
+  readonly #isRecent: boolean;
 
-  constructor(host: Host) {
+  constructor(host: Host, nowMs: number) {
     this.#file = join(dirname(host.file), 'packed-crls');
     this.#text = existsSync(this.#file) ? readText(this.#file, 'the record of packed revocation lists') : '';
+    this.#isRecent = this.#text !== '' && Math.abs(nowMs - statSync(this.#file).mtimeMs) < retryMs;
   }
 
+  /** Whether the file is a list that was first packed over an hour ago. */
   has(file: HostFile): boolean {
     const line = lineOf(file);
-    return line !== undefined && this.#text.includes(line);
+    return !this.#isRecent && line !== undefined && this.#text.includes(line);
   }
 
   /** Throws CONFIGURATION_INVALID if the record cannot be written. */
