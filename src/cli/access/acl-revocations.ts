@@ -142,7 +142,7 @@ const nameSchedules = async (
   environment: CommandEnvironment,
   client: CommandClient,
   revocation: Revocation,
-  timeoutMs: number,
+  { timeoutMs, untilMs }: { readonly timeoutMs: number; readonly untilMs?: number },
 ): Promise<void> => {
   const schedules = await schedulesAtStake(client, revocation, timeoutMs);
   if (schedules.length === 0) return;
@@ -151,8 +151,12 @@ const nameSchedules = async (
     revocation.kind === 'principal'
       ? `these schedules stop: ${names}`
       : `each of these schedules stops if a revoked credential added it, unless that was before Futurestore 0.6: ${names}`;
+  const end =
+    untilMs === undefined
+      ? ''
+      : ' They start again when the revocation ends, even if the credential has expired.';
   environment.stderr.write(
-    `futurestore: ${effect}. Take one over with futurestore schedule add --replace, or remove it with futurestore schedule remove\n`,
+    `futurestore: ${effect}.${end} Take one over with futurestore schedule add --replace, or remove it with futurestore schedule remove\n`,
   );
 };
 
@@ -172,7 +176,7 @@ const revoke = async (
       if (options.force !== true) await checkHasOneReading(client, revocation, timeoutMs);
       const answer = await client.revoke(withSerialText(revocation), { ...until, timeoutMs });
       await deleteRevokedCertificates(client, revocation, timeoutMs);
-      await nameSchedules(environment, client, revocation, timeoutMs);
+      await nameSchedules(environment, client, revocation, { ...until, timeoutMs });
       return answer;
     },
     { changed: 'is revoked', unchanged: 'was already revoked' },
@@ -243,7 +247,10 @@ it issues next are revoked too.`;
 export const addRevocationCommands = (acl: Command, environment: CommandEnvironment): void => {
   withCredentialOptions(clientCommand(acl, 'revoke'))
     .description('revoke a credential: close its connections and refuse new ones')
-    .option('--until <instant>', 'drop the revocation at this time, such as when the credential expires')
+    .option(
+      '--until <instant>',
+      "drop the revocation at this time; the credential's schedules then start again",
+    )
     .option('--force', 'revoke it although the cluster knows only a similar name, or one in another realm')
     .addHelpText('after', backdatingHelp)
     .action((who: string, options: RevokeOptions) => revoke(environment, who, options));

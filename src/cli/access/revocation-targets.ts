@@ -4,7 +4,7 @@ import { ifAllowed, listAll } from '../../orchestration/operations/index.ts';
 import { schedulesPattern } from '../../orchestration/plans/index.ts';
 import type { Revocation } from '../../protocol/index.ts';
 import { certificateKey, parseScheduleKey } from '../../protocol/keys/index.ts';
-import { parsePrincipal } from '../../protocol/scopes/index.ts';
+import { consoleRealm, parsePrincipal } from '../../protocol/scopes/index.ts';
 import type { PolicyDocument, Principal } from '../../protocol/scopes/index.ts';
 import type { CommandClient } from '../command/environment.ts';
 
@@ -40,6 +40,8 @@ export const otherReadings = async (
   const { kind, realm } = revocation;
   const name = 'name' in revocation ? revocation.name : undefined;
   if (name === undefined && kind !== 'certificate') return [];
+  // People log in through their groups, so the cluster knows none of their names.
+  if (realm === consoleRealm) return [];
   const certificates = await listAll(client, certificateKey('*'), { timeoutMs, values: name === undefined });
   const candidates =
     name === undefined

@@ -38,7 +38,6 @@ test.each<[Revocation, string]>([
   [named('agents', 'agents:carol'), 'use the realm agents and the name carol'],
   [named('hosts', 'Web1.example.com.'), 'revoke hosts:web1.example.com'],
   [named('ci', 'project:7'), 'revoke ci:deploy'],
-  [named('ci', 'other'), 'accepts only the names in its jwt.names'],
   [named('sso', 'a=b'), 'revoke sso:a=3Db'],
   [named('console', 'Ann'), 'revoke console:ann'],
   [named('console', 'ann=2bops'), 'revoke console:ann=2Bops'],
@@ -57,6 +56,8 @@ test.each<Revocation>([
   named('agents', 'Carol'),
   named('hosts', 'web1.example.com'),
   named('ci', 'deploy'),
+  // Its schedules outlast its entry in jwt.names.
+  named('ci', 'former'),
   named('sso', 'Ann=2Bops@example.com'),
   named('sso', 'system:serviceaccount:shop'),
   named('console', 'ann=2Bops'),

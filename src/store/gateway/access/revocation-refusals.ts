@@ -58,8 +58,6 @@ const nameProblem = (document: PolicyDocument, realm: string, name: string): str
   const otherCase = known.find((one) => one.toLowerCase() === name.toLowerCase());
   if (otherCase !== undefined)
     return `the policies name ${realm}:${otherCase}, and letter case matters: revoke that name. If ${name} exists too, add a binding for it first`;
-  if (settings.tls === undefined && settings.jwt?.other_names === 'refuse')
-    return `the realm ${realm} accepts only the names in its jwt.names, and ${name} is not among them: see futurestore acl get`;
   return undefined;
 };
 
