@@ -94,7 +94,7 @@ test.each<[object, string]>([
   [{ ci: [{ ...rule, ref: undefined }] }, 'ci[0].ref: is missing'],
   [{ ci: [{ ...rule, ref: 'main' }] }, 'ci[0].ref: must be a full ref'],
   [{ ci: [{ ...rule, roles: ['ops'] }] }, 'there is no role "ops"'],
-  [{ ci: [{ ...rule, events: undefined }] }, 'ci[0].events: is missing, so outsiders'],
+  [{ ci: [{ ...rule, events: undefined, workflow: undefined }] }, 'ci[0].events: is missing, so outsiders'],
   [{ ci: [{ ...rule, events: [] }] }, 'ci[0].events: must list at least one event'],
   [{ ci: [{ ...rule, workflow: 'Deploy' }] }, 'ci[0].workflow: must be a path'],
   [{ ci: [{ ...rule, actors: ['bea'] }] }, 'ci[0].actors: must be same_names, or a map'],

@@ -49,6 +49,14 @@ const nameAdvice = (realms: Realms, realm: string, name: string): string | undef
   return advice ?? (isSegment(name) ? undefined : "a principal's name is one key segment");
 };
 
+const looksLikePattern = (value: string): boolean => value.includes('*') || value.includes('${');
+const patternAdvice = 'where takes no wildcards or variables, so write one binding for each value';
+
+const isClaim = (sourceText: string): boolean => {
+  const kind = parseVariableSource(sourceText)?.kind;
+  return kind === 'claim' || kind === 'list';
+};
+
 /** Why the variable cannot have this value in a principal of the realm. */
 const valueAdvice = (
   realms: Realms,
@@ -56,9 +64,8 @@ const valueAdvice = (
   sourceText: string,
   value: string,
 ): string | undefined => {
-  if (value.includes('*') || value.includes('${'))
-    return 'where takes no wildcards or variables, so write one binding for each value';
   const kind = parseVariableSource(sourceText)?.kind;
+  if (!isClaim(sourceText) && looksLikePattern(value)) return patternAdvice;
   if (kind === 'name') return nameAdvice(realms, realm, value);
   if (kind === 'extension' && new TextEncoder().encode(value).length > extensionBytesMax)
     return `servers read only extensions of up to ${extensionBytesMax} bytes`;
@@ -130,6 +137,21 @@ export const bindingNameProblems = ({ realms, bindings }: PolicyDocument): reado
   ...claimPathProblems(realms),
   ...bindings.flatMap((binding, index) => bindingProblem(realms, binding, `bindings[${index}]`) ?? []),
 ];
+
+/** A claim can have a value such as `orders:*`, so `force` accepts these, and one that is in force is no problem. */
+export const literalPatternProblems = (
+  { realms, bindings }: PolicyDocument,
+  inForce?: PolicyDocument,
+): readonly PolicyProblem[] =>
+  bindings.flatMap(({ where = {} }, index) =>
+    Object.entries(where).flatMap(([variable, value]) => {
+      if (!looksLikePattern(value) || inForce?.bindings.some((one) => one.where?.[variable] === value))
+        return [];
+      if (!Object.values(realms).some(({ vars }) => isClaim(vars?.[variable] ?? ''))) return [];
+      const problem = `matches only a claim that is exactly '${value}': ${patternAdvice}`;
+      return { place: `bindings[${index}].where.${variable}`, problem };
+    }),
+  );
 
 /** Throws a PolicyError that lists all such bindings. */
 export const checkBindingNames = (document: PolicyDocument): void => {

@@ -35,6 +35,9 @@ export const claimOf = (claims: unknown, path: string): unknown => {
   return isDeadEnd ? deadEnd : undefined;
 };
 
+/** Whether the name may lead into a nested claim. The dots in the host of a URL, such as Auth0's `https://example.com/roles`, do not. */
+export const mayBePath = (name: string): boolean => name.replace(/^https?:\/\/[^/]*\//, '').includes('.');
+
 /** Undefined for half a surrogate pair, which cannot be sent or stored, and for a number that has lost digits in parsing. */
 const textOf = (value: unknown): string | undefined => {
   if (typeof value === 'string') return /\p{Surrogate}/u.test(value) ? undefined : value;
@@ -114,6 +117,6 @@ export const recordedValues = (
   const token = { ...claims, ...lists, ...otherClaims };
   // Every token has an issuer.
   const lacksMaps = otherClaims === undefined && Object.hasOwn(claims, 'iss');
-  if (lacksMaps && source.name.includes('.') && !Object.hasOwn(token, source.name)) return undefined;
+  if (lacksMaps && mayBePath(source.name) && !Object.hasOwn(token, source.name)) return undefined;
   return isOmittedClaim(token, source.name) ? undefined : claimValues(token, source);
 };

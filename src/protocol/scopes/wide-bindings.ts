@@ -1,7 +1,8 @@
 /**
  * Finds bindings that make a whole realm administrators, as one does that has lost its `principal`. That can be intended, so they are
- * refused only without `force`, and only when they are new.
+ * refused only without `force`, and only when they are new. The same holds for a wildcard that is compared with a claim.
  */
+import { literalPatternProblems } from './binding-names.ts';
 import type { PolicyDocument, PolicyProblem, RuleDocument } from './document.ts';
 
 const administrativeVerbs: ReadonlySet<string> = new Set(['acl.change', 'member.change', 'snapshot.save']);
@@ -41,10 +42,11 @@ export const wideBindingProblems = (
 ): readonly PolicyProblem[] => {
   const granted = inForce === undefined ? [] : wideGrantsIn(inForce);
   const known = new Set(granted.flatMap(({ realm, powers }) => powers.map((power) => `${realm} ${power}`)));
-  return wideGrantsIn(document).flatMap(({ index, realm, policy, powers }) => {
+  const ofRealms = wideGrantsIn(document).flatMap(({ index, realm, policy, powers }) => {
     const added = new Set(powers.filter((power) => !known.has(`${realm} ${power}`)));
     if (added.size === 0) return [];
     const problem = `gives everyone in the realm ${realm} the policy ${policy}, which allows ${[...added].join(', ')}: add principal or where`;
     return { place: `bindings[${index}]`, problem };
   });
+  return [...ofRealms, ...literalPatternProblems(document, inForce)];
 };

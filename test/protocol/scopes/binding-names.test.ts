@@ -35,8 +35,8 @@ const textOf = (problems: readonly PolicyProblem[]): string =>
 
 describe('a binding that cannot match', () => {
   test.each<[Binding, string]>([
-    [{ realm: 'sso', where: { groups: 'contractor*' } }, 'no wildcards'],
-    [{ where: { groups: '${user}' } }, 'no wildcards or variables'],
+    [{ realm: 'puppet', where: { role: 'web*' } }, 'no wildcards'],
+    [{ where: { role: '${node}' } }, 'no wildcards or variables'],
     [{ where: { node: 'web1, web2' } }, 'one key segment'],
     [{ where: { role: 'web', groups: 'ops' } }, 'no realm has all of role, groups'],
     [{ realm: 'puppet', where: { role: 'é'.repeat(64) } }, 'up to 127 bytes'],
@@ -108,3 +108,13 @@ describe('a binding that makes a whole realm administrators', () => {
     expect(problemsOf({})).toMatch(/^bindings\[0\] gives everyone in the realm hosts/);
   });
 });
+
+test.each(['contractor*', '${user}'])(
+  'the value %s for a claim needs force once, because it may be literal',
+  (groups) => {
+    const document = documentWith({ realm: 'sso', where: { groups } });
+    expect(bindingNameProblems(document)).toEqual([]);
+    expect(textOf(wideBindingProblems(document, documentWith()))).toContain('no wildcards');
+    expect(wideBindingProblems(document, document)).toEqual([]);
+  },
+);

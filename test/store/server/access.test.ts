@@ -176,6 +176,8 @@ describe('new policies', () => {
   test.each([
     ['0.5.2', 'list:realm_access.roles', 'failed'],
     ['0.5.2', 'list:groups', 'access_changed'],
+    ['0.5.2', 'list:https://example.com/roles', 'access_changed'],
+    ['0.5.2', 'list:https://example.com/claims.roles', 'failed'],
     ['0.6.0', 'list:realm_access.roles', 'access_changed'],
   ])('beside a server of %s, with the variable %s, end as %s', async (release, source, kind) => {
     const cluster = await ServerCluster.start({ servers: 3, releases: { 3: release } });

@@ -66,8 +66,12 @@ const checkRoles = ({ roles }: Checked, report: Report): void => {
 
 const checkCiRules = ({ ci, roles }: Checked, report: Report): void => {
   for (const [index, rule] of ci.entries()) {
-    // Any branch can be the default one, whose ref such jobs have.
-    if (rule.provider === 'github' && rule.events === undefined && !rule.ref.startsWith('refs/tags/'))
+    // Any branch can be the default one, whose ref such jobs have. A named workflow lists its own events.
+    if (
+      rule.provider === 'github' &&
+      (rule.events ?? rule.workflow) === undefined &&
+      !rule.ref.startsWith('refs/tags/')
+    )
       report(
         `ci[${index}].events`,
         'is missing, so outsiders could log in through jobs for issue_comment or workflow_run: list the events that may, such as [push]',

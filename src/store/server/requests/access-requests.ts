@@ -14,6 +14,7 @@ import {
 } from '../../../protocol/index.ts';
 import { eventNotesOf } from '../../../protocol/events/index.ts';
 import {
+  mayBePath,
   canonicalJson,
   hasStartRule,
   keepsAuthor,
@@ -91,7 +92,7 @@ const versionedFeatures: readonly {
 const claimPathsIn = ({ realms }: PolicyDocument): readonly string[] =>
   Object.values(realms)
     .flatMap(({ vars = {} }) => Object.values(vars))
-    .filter((source) => /^(claim|list):.*\./.test(source));
+    .filter((source) => mayBePath(/^(?:claim|list):(.*)/.exec(source)?.[1] ?? ''));
 
 /** These releases accept such a source, but find no nested claim, and so skip the denies that depend on it. */
 const releasesWithoutClaimPaths = /^0\.[0-5]\./;
