@@ -14,6 +14,8 @@ export interface ListScope {
   /** Each is a GeneralName as DER, in hex. Absent if the list names none. */
   readonly addresses?: readonly string[];
   readonly only?: 'leaves' | 'authorities';
+  /** The restriction is not critical, so the list also serves the certificates that name no address. */
+  readonly coversUnaddressed?: true;
 }
 
 const issuingDistributionPointOid = '2.5.29.28';
@@ -56,7 +58,8 @@ export const listScopeOf = (extensions: readonly CertificateExtension[]): ScopeO
   const [point, second] = extensions.filter(({ oid }) => oid === issuingDistributionPointOid);
   if (second !== undefined) return { problem: 'it has two issuing distribution points' };
   try {
-    return point === undefined ? {} : scopeIn(point.value);
+    if (point === undefined) return {};
+    return { ...scopeIn(point.value), ...(!point.critical && { coversUnaddressed: true }) };
   } catch {
     return { problem: 'its issuing distribution point cannot be read' };
   }

@@ -84,9 +84,11 @@ const addressesOf = (issued: Leaf | Authority): readonly string[] => {
 
 const covers = ({ scope }: RevokedSerials, issued: Leaf | Authority): boolean => {
   if (scope === undefined) return true;
-  const { only, addresses } = scope;
+  const { only, addresses, coversUnaddressed = false } = scope;
   if (only === ('certificate' in issued ? 'leaves' : 'authorities')) return false;
-  return addresses === undefined || addressesOf(issued).some((address) => addresses.includes(address));
+  if (addresses === undefined) return true;
+  const named = addressesOf(issued);
+  return named.length === 0 ? coversUnaddressed : named.some((address) => addresses.includes(address));
 };
 
 /**

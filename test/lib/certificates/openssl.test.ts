@@ -306,6 +306,13 @@ const differences: Readonly<Record<string, readonly Case[]>> = {
       ['purpose', ok, ok],
     ],
   ],
+  'a CA that splits its lists writes an address into each certificate': [
+    [
+      'a list with an address that is not critical, for a leaf without',
+      { list: { extensions: [extensions.scope([address('a')], false)] } },
+      ['CRL', ok, ok],
+    ],
+  ],
   'a value is encrypted for the key of its reader': [
     ['a key that can only sign', { leaf: { key: 'ed25519' } }, [ok, ok, 'can only sign']],
   ],
@@ -331,8 +338,8 @@ const differences: Readonly<Record<string, readonly Case[]>> = {
     ],
     ['a list with an address, for a leaf without', { list: listFor(address('a')) }, outOfScope],
     [
-      'a list with an address that is not critical',
-      { list: { extensions: [extensions.scope([address('a')], false)] } },
+      'a list with another address that is not critical',
+      { leaf: naming([address('b')]), list: { extensions: [extensions.scope([address('a')], false)] } },
       outOfScope,
     ],
     [

@@ -101,10 +101,7 @@ const pathRefusal = (
         : revocationUnknown(`there is no list from ${caName()}`);
     case 'out_of_scope':
       return crlFreshness === 'fresh'
-        ? revocationUnknown(
-            `the list from ${caName()} is for other certificates`,
-            "use the CA's complete list",
-          )
+        ? revocationUnknown('the list is for other certificates', "use the CA's complete list")
         : undefined;
     case 'list_expired':
       return crlFreshness === 'fresh'
