@@ -306,6 +306,18 @@ describe('a restore that keeps the authorities', () => {
     expect(settingsOf(3).adminListen).toEqual({ host: '127.0.0.1', port: 7443 });
   });
 
+  test("keeps a trial at other ports away from the running cluster's backups and load balancer", async () => {
+    await save({});
+    const { publicKey } = await makeKey(0);
+    configure(1, ({ agents }) => ({
+      backup: { to_keys: [publicKey], directory: '/srv/backups' },
+      agents: { ...agents, advertise: ['wss://lb.example.com:443'] },
+    }));
+    await restoredWith('--port', '9000');
+    expect(settingsOf(1).backup?.directory).toBe(at('new', 'server-1', 'backups'));
+    expect(file('new', 'server-1', 'server.yaml')).not.toContain('lb.example.com');
+  });
+
   test('says so if there are no settings to keep', async () => {
     await save({});
     rmSync(at('old', 'server-1', 'server.yaml'));

@@ -66,6 +66,13 @@ export const keepSettings = async (
     if (source === undefined) break;
     const elsewhere = isLocal ? 'none' : 'wildcard_host';
     const merged = mergedSettings(text, source, predecessor === undefined ? elsewhere : 'whole');
+    // A trial beside the running cluster must not put its older data among that cluster's backups, or send clients to its load balancer.
+    if (isLocal && predecessor === undefined)
+      for (const path of [
+        ['backup', 'directory'],
+        ['agents', 'advertise'],
+      ])
+        if (merged.hasIn(path)) merged.deleteIn(path);
     await writePublic(file, merged.toString({ lineWidth: 0 }));
     await copyPolicyFile(source, dirname(file));
     sources.add(source);

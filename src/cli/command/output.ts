@@ -209,7 +209,8 @@ const outageOf = (status: ClusterStatus, answering: string): string | undefined 
   if (leaderOf(status) !== undefined) return undefined;
   const voters = status.members.filter(({ role }) => role !== 'learner');
   const reached = voters.filter(({ role }) => role !== 'unreachable').length;
-  return reached * 2 > voters.length
+  // A server that waits to found its cluster is no voter yet, so the count would omit it.
+  return reached === 0 || reached * 2 > voters.length
     ? `No leader: ${answering} cannot serve reads or writes until it reaches one. If this lasts, check the servers' disks and peer ports.`
     : `No majority: ${answering} reaches ${reached} of ${voters.length} servers, including itself, and cannot serve reads or writes. Start the others, or check their peer ports.`;
 };
