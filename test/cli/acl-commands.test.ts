@@ -323,6 +323,7 @@ describe('acl revoke and restore', () => {
     ['puppet:web1.example.com', undefined],
     ['puppet:web1.example.org', undefined],
     ['puppet:web10', undefined],
+    ['console:alice', undefined],
     ['agents:alice', undefined],
     ['puppet --serial SERIAL', undefined],
   ])('%s may mean %s', async (line, other) => {
@@ -357,6 +358,7 @@ describe('acl revoke and restore', () => {
       (await runCommand(['acl', 'revoke', ...args], { client })).stderr;
     expect(await said('agents:ann')).toContain('these schedules stop: s0 (agents:ann). Take');
     expect(await said('agents', '--serial', 'ab')).toContain(': s0 (agents:ann), s1 (agents:bob). Take');
+    expect(await said('agents:ann', '--until', '2099-01-01T00:00Z')).toContain('They start again when');
     expect(await said('agents:eve')).toBe('');
   });
 

@@ -314,9 +314,9 @@ describe('a cached value', () => {
   });
 
   test('of a followed key stays on the fast path while the relay is connected', async () => {
-    await relay.ask('/v1/prefetch', { keys: ['nodes/a'] });
+    await relay.ask('/v1/prefetch', { body: { keys: ['nodes/a'] } });
     await eventually('the cache answers', async () => {
-      const { body } = await relay.ask('/v1/await', { keys: ['nodes/a'] });
+      const { body } = await relay.ask('/v1/await', { body: { keys: ['nodes/a'] } });
       return (body as { from?: string }).from === 'cache';
     });
     await eventually('the fast path answers', () => isQuick('await'));
