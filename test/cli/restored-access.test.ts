@@ -318,6 +318,17 @@ describe('a restore that keeps the authorities', () => {
     expect(file('new', 'server-1', 'server.yaml')).not.toContain('lb.example.com');
   });
 
+  test('keeps the files that the policy file names', async () => {
+    await save({});
+    cpSync(at('old', 'ca', 'agents.pem'), at('old', 'issuers', 'site.pem'));
+    writeFileSync(
+      at('old', 'policy.yaml'),
+      file('old', 'policy.yaml').replace('issuer: ca/agents.pem', 'issuer: issuers/site.pem'),
+    );
+    expect(await restoredWith()).toMatchObject({ code: 0, stderr: '' });
+    expect(file('new', 'issuers', 'site.pem')).toBe(file('old', 'ca', 'agents.pem'));
+  });
+
   test('says so if there are no settings to keep', async () => {
     await save({});
     rmSync(at('old', 'server-1', 'server.yaml'));

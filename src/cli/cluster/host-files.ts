@@ -155,7 +155,7 @@ class SettingsFiles {
 }
 
 /** The relative paths of the issuers, revocation lists and key sets in a policy file. */
-const pathsInPolicy = (policyFile: string): readonly string[] =>
+export const pathsInPolicy = (policyFile: string): readonly string[] =>
   Object.values(readRawPolicyDocument(policyFile).realms)
     .flatMap(({ tls, jwt }) => [tls?.issuer, tls?.crl, jwt?.keys])
     .filter((path) => path !== undefined)

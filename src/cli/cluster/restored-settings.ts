@@ -12,6 +12,7 @@ import {
   outsideDataDirectory,
   type SettingsSource,
 } from './copied-settings.ts';
+import { pathsInPolicy } from './host-files.ts';
 
 export interface KeptSettings {
   /** The old files whose settings were copied. Empty: the new servers have the defaults. */
@@ -36,13 +37,17 @@ const placeOf = (document: Document): unknown => {
   return [peers, agents];
 };
 
-/** Copies the policy file that the settings name, if it is in the old cluster's directory. */
+/** Copies the policy file that the settings name, and the files that it names, as far as they are in the old cluster's directory. */
 const copyPolicyFile = async ({ document, file }: SettingsSource, serverDirectory: string): Promise<void> => {
+  const copy = async (path: string): Promise<boolean> => {
+    const source = join(dirname(file), path);
+    const isCopied = !relative(dirname(dirname(file)), source).startsWith('..') && existsSync(source);
+    if (isCopied) await cp(source, join(serverDirectory, path), { dereference: true });
+    return isCopied;
+  };
   const policy: unknown = document.get('policy');
-  if (typeof policy !== 'string' || isAbsolute(policy)) return;
-  const path = join(dirname(file), policy);
-  const isInside = !relative(dirname(dirname(file)), path).startsWith('..');
-  if (isInside && existsSync(path)) await cp(path, join(serverDirectory, policy), { dereference: true });
+  if (typeof policy !== 'string' || isAbsolute(policy) || !(await copy(policy))) return;
+  for (const path of pathsInPolicy(join(dirname(file), policy))) await copy(join(dirname(policy), path));
 };
 
 /**

@@ -357,11 +357,8 @@ export class Requests {
   /** Builds and audits an administrative request. Its effect is 'change' (of members or policies) or 'order' (such as a drain). */
   #clusterRequest(common: CommonFields, body: RequestWith<'change' | 'order'>): GatewayRequest | undefined {
     if (body.kind === 'acl_revoke') {
-      const refusal = revocationRefusal(
-        body.revocation,
-        this.#gateway.access.policies.document,
-        this.#subject.credential,
-      );
+      const { document } = this.#gateway.access.policies;
+      const refusal = revocationRefusal(body.revocation, document, this.#subject.credential);
       if (refusal !== undefined) return this.refuse(common.request, refusal, 'acl.change');
     }
     this.#audit.asked(common.request, body);
@@ -423,14 +420,10 @@ export class Requests {
   #applyPolicies(common: CommonFields, body: RequestOf<'acl_apply'>): GatewayRequest | undefined {
     const { document, ifRevision, force } = body;
     const identity = this.#identity;
+    const inForce = this.#gateway.access.policies.document;
     let checked: CheckedDocument;
     try {
-      checked = checkDocument(
-        document,
-        this.#gateway.access.policies.document,
-        identity,
-        this.#setup.clock.wallMs(),
-      );
+      checked = checkDocument(document, inForce, identity, this.#setup.clock.wallMs());
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
       const { code, message } = error;
