@@ -104,7 +104,8 @@ describe.skipIf(!hasCommit)('the first console', () => {
     const history = await History.open(join(directory, 'history'), 400);
     onTestFinished(() => history.close());
     const admin = { allows: (): boolean => true };
-    expect(await text(history.export(admin, { person: 'ann' }, 'json').chunks)).toBe(first.json);
+    const json = await text(history.export(admin, { person: 'ann' }, 'json').chunks);
+    expect(JSON.parse(json)).toEqual(JSON.parse(first.json));
     for (const format of ['csv', 'csv-nodes'] as const) {
       const csv = await text(history.export(admin, {}, format).chunks);
       expect(csv.replaceAll(/,(parameters)?\r\n/g, '\r\n')).toBe(first[format]);
