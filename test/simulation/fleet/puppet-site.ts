@@ -91,6 +91,8 @@ export class PuppetSite {
     const { fail } = this.#world;
     // A plan that fails after these regular runs would hold its nodes again.
     while (this.#areOtherPlansRunning()) await puppet.pause(lookEachMs);
+    // A plan's end can release a rerun, and Puppet's lock allows no regular run beside it.
+    await puppet.settled();
     for (const node of this.#nodes) puppet.runRegularly(node);
     await puppet.settled();
     const before = puppet.rerunCount;
