@@ -134,6 +134,9 @@ describe.skipIf(missing !== undefined)('a real Puppet server', () => {
       ['bindings'],
       policy.createNode({ realm: 'puppet', principal: site.certname, policies: ['admin'] }),
     );
+    // A lookup has the permissions of the node that it compiles for.
+    policy.setIn(['policies', 'reader'], [{ allow: ['get', 'list', 'await', 'subscribe'], on: '**' }]);
+    policy.addIn(['bindings'], policy.createNode({ realm: 'puppet', policies: ['reader'] }));
     writeFileSync(cluster.path('policy.yaml'), policy.toString());
     cluster.startServer(1);
     await cluster.ready();
