@@ -247,7 +247,7 @@ export class Target {
     await this.#replaceState(this.#patternsFile, JSON.stringify(patterns));
   }
 
-  /** Without a text, it only removes the file. */
+  /** If `text` is undefined, the file is only removed. */
   async #replaceState(file: string, text: string | undefined): Promise<void> {
     try {
       await rm(file, { force: true });
