@@ -122,7 +122,10 @@ db1   connected    changed 5h ago
         return Promise.resolve({ revision: 1, results: [] });
       },
     };
-    expect((await runCommand(['nodes', '--forget', 'db2'], { client })).code).toBe(0);
+    expect((await runCommand(['nodes', 'db2', '--keep-values'], { client })).code).toBe(2);
+    expect((await runCommand(['nodes', '--forget', 'db2'], { client })).code).toBe(2);
+    expect(deleted).toEqual([]);
+    expect((await runCommand(['nodes', '--forget', 'db2', '--keep-values'], { client })).code).toBe(0);
     expect(deleted).toEqual([
       'delete nodes/db2/relay',
       'delete nodes/db2/relay/connection',

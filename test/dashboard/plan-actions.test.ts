@@ -145,7 +145,7 @@ test('a run that has succeeded is not resumed', async () => {
   expect(newRuns()).toEqual([]);
 });
 
-test('a decommissioned node is forgotten, but not its values, nor a node that has returned', async () => {
+test('a decommissioned node is forgotten, but not a node that has returned', async () => {
   const keys = ['relay', 'relay/connection', 'runs/r1', 'out/url'].map((name) => `nodes/db1/${name}`);
   const store = (state: 'pending' | 'rejected'): void => {
     for (const key of keys) cluster.futures.set(key, future(key, 'db1', { state }));

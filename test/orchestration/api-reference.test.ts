@@ -1004,10 +1004,10 @@ test('the table covers every documented method, option and reason', () => {
     new Set(Object.keys(results).flatMap((title) => /^(.+): /.exec(title)?.[1]?.split(', ') ?? [])),
   ]);
   expect(Object.fromEntries(covered)).toEqual(Object.fromEntries(documented));
-  const onlyFromCommand = 'node_connected';
-  expect(new Set([...table.flatMap(([, { errors = {} }]) => Object.keys(errors)), onlyFromCommand])).toEqual(
-    new Set(documentedCodes.keys()),
-  );
+  const onlyFromCommand = ['node_connected', 'node_has_values'];
+  expect(
+    new Set([...table.flatMap(([, { errors = {} }]) => Object.keys(errors)), ...onlyFromCommand]),
+  ).toEqual(new Set(documentedCodes.keys()));
 });
 
 describe.each(table)('%s', (_name, { call, results, errors = {} }) => {

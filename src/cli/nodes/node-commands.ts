@@ -1,8 +1,12 @@
 /** The `nodes` command: each node's connection, current work and last Puppet run. */
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { isoTime } from '../../lib/values/index.ts';
-import { forgetNodes, listNodes } from '../../orchestration/operations/index.ts';
-import type { NodeStateWithRecord } from '../../orchestration/operations/index.ts';
+import { forgetNodes, listNodes, selectToForget } from '../../orchestration/operations/index.ts';
+import type {
+  NodeStateWithRecord,
+  OperationContext,
+  ValuesChoice,
+} from '../../orchestration/operations/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import {
   clientCommand,
@@ -23,6 +27,8 @@ type NodeRecord = NonNullable<NodeStateWithRecord['nodeRecord']>;
 
 interface NodesOptions extends ClientOptions {
   readonly forget?: true;
+  readonly deleteValues?: true;
+  readonly keepValues?: true;
 }
 
 /** `isBehind` is false if either version is unknown. */
@@ -51,6 +57,24 @@ const hasRelay = ({ ownSchedule }: NodeRecord): boolean => ownSchedule === undef
 const relayVersion = ({ nodeRecord }: NodeStateWithRecord): string =>
   nodeRecord !== undefined && hasRelay(nodeRecord) ? nodeRecord.version : unknownVersion;
 
+const valuesChoiceOf = ({ deleteValues, keepValues }: NodesOptions): ValuesChoice | undefined => {
+  if (deleteValues === true) return 'delete';
+  return keepValues === true ? 'keep' : undefined;
+};
+
+/** Returns the nodes as they were before. */
+const forget = async (
+  { stderr }: CommandEnvironment,
+  context: OperationContext,
+  selectors: readonly string[],
+  choice: ValuesChoice | undefined,
+): ReturnType<typeof listNodes> => {
+  const selected = await selectToForget(context, selectors);
+  for (const key of await forgetNodes(context, selected.names, choice))
+    stderr.write(`${choice === 'delete' ? 'deleted' : 'kept'} ${escapeForTerminal(key)}\n`);
+  return selected;
+};
+
 const nodes = async (
   environment: CommandEnvironment,
   selectors: readonly string[],
@@ -58,14 +82,17 @@ const nodes = async (
 ): Promise<void> => {
   if (options.forget === true && selectors.length === 0)
     throw new UsageError('--forget requires the names of the decommissioned nodes');
+  const choice = valuesChoiceOf(options);
+  if (options.forget !== true && choice !== undefined)
+    throw new UsageError(`--${choice}-values requires --forget`);
   const timeoutMs = await timeoutOf(options);
   await withOperations(environment, options, timeoutMs, async (context) => {
-    const { states, nowMs } = await listNodes(context, selectors);
-    if (options.forget === true)
-      await forgetNodes(
-        context,
-        states.map(({ node }) => node),
-      );
+    const { states, nowMs } =
+      options.forget === true
+        ? await forget(environment, context, selectors, choice)
+        : await listNodes(context, selectors);
+    // A node of which only values were left has no row.
+    if (options.forget === true && options.json !== true && states.length === 0) return;
     const newestServerVersion = await serverVersion(environment, context.client, timeoutMs);
     if (options.json !== true) return writeNodes(environment, states, nowMs, newestServerVersion);
     await writeJson(environment, {
@@ -167,6 +194,12 @@ export const addNodeCommands = (program: Command, environment: CommandEnvironmen
     .description('list nodes with their connection status, current work and last Puppet run')
     .argument('[nodes...]', `only these: ${nodesHelp}`)
     .option('--forget', 'delete the records of these decommissioned nodes')
+    .option('--delete-values', 'with --forget: also delete the values that they have published')
+    .addOption(
+      new Option('--keep-values', 'with --forget: let other nodes keep using those values').conflicts(
+        'deleteValues',
+      ),
+    )
     .addHelpText('after', '\nNodes with problems are listed first. docs/guides/waits.md explains the table.')
     .action((selectors: readonly string[], options: NodesOptions) => nodes(environment, selectors, options));
 };

@@ -30,8 +30,8 @@ export type ActionRequest =
   | { readonly name: 'revoke' | 'restore'; readonly principal: string }
   /** `run` and `step` identify the work that the dialog showed. */
   | { readonly name: 'rerun'; readonly node: string; readonly run: string; readonly step: string }
-  /** Deletes the records of a decommissioned node. */
-  | { readonly name: 'forget'; readonly node: string }
+  /** Deletes the records of a decommissioned node. Without `values`, this is held if the node has published any. */
+  | { readonly name: 'forget'; readonly node: string; readonly values?: 'delete' | 'keep' | undefined }
   /** Releases a turn (a permit that only a few nodes can hold) that a node has kept after a failure. */
   | { readonly name: 'release'; readonly turn: string; readonly node: string; readonly reason: string }
   /** Runs the Puppet agent on these nodes. */
@@ -92,6 +92,8 @@ export interface Action {
   readonly spans?: readonly { readonly text: string; readonly ms: number }[];
   /** For a note: the end of an earlier snooze, which the note keeps. */
   readonly snoozedUntilMs?: number;
+  /** The actions that replace this one if it is held. */
+  readonly choices?: readonly Action[];
   /** The action cannot be undone. */
   readonly isFinal: boolean;
 }
@@ -103,7 +105,7 @@ export interface ActionOutcome {
   readonly opens?: { readonly plan: string; readonly run: string };
   /** The warnings that the viewer has not seen yet. */
   readonly warnings?: readonly string[];
-  /** Nothing was done because of them. The viewer can confirm again. */
+  /** Nothing was done. The viewer can confirm again after reading the warnings, or take one of the action's `choices`. */
   readonly isHeld?: true;
 }
 

@@ -138,7 +138,9 @@ function Root(): JSX.Element {
   return (
     <PageContext.Provider value={getServices}>
       <Dashboard />
-      {action !== undefined && <ActionDialog action={action} close={() => setAction(undefined)} />}
+      {action !== undefined && (
+        <ActionDialog key={action.label} action={action} close={() => setAction(undefined)} />
+      )}
     </PageContext.Provider>
   );
 }

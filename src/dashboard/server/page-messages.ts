@@ -61,7 +61,11 @@ export const actionSchema = v.variant('name', [
   v.strictObject({ name: v.picklist(['drain', 'end-drain']), server: wholeNumber }),
   v.strictObject({ name: v.picklist(['revoke', 'restore']), principal: text }),
   v.strictObject({ name: v.literal('rerun'), node: segment, run: segment, step: segment }),
-  v.strictObject({ name: v.literal('forget'), node: segment }),
+  v.strictObject({
+    name: v.literal('forget'),
+    node: segment,
+    values: v.optional(v.picklist(['delete', 'keep'])),
+  }),
   v.strictObject({ name: v.literal('release'), turn: segment, node: segment, reason: text }),
   v.strictObject({
     name: v.literal('run'),

@@ -17,6 +17,7 @@ export const refusalCodes = {
   answer_ignored: 'PERMISSION_DENIED',
   name_taken: 'INVALID_ARGUMENT',
   node_connected: 'INVALID_ARGUMENT',
+  node_has_values: 'INVALID_ARGUMENT',
   turn_in_use: 'INVALID_ARGUMENT',
   plan_replaced: 'INVALID_ARGUMENT',
   key_reused: 'INVALID_ARGUMENT',

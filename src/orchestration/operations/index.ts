@@ -35,7 +35,7 @@ export { fileProblem } from '../transfer/index.ts';
 export { ifAllowed, inParallel, listAll, readFutureStates, unlessAborted } from './reads.ts';
 export { listTurns, releaseTurn, turnEntries } from './turns.ts';
 export type { TurnEntry } from './turns.ts';
-export { forgetNodes } from './nodes/forget.ts';
+export { forgetNodes, NodeHasValuesError, selectToForget, type ValuesChoice } from './nodes/forget.ts';
 export { checkGroupName, deleteGroup, setGroup, showGroup } from './nodes/groups.ts';
 export { nodeNamesText } from '../plans/index.ts';
 export { readInventory } from './nodes/inventory.ts';

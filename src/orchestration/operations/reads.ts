@@ -17,8 +17,8 @@ export const ifAllowed = async <T>(request: Promise<T>): Promise<T | undefined> 
   }
 };
 
-/** All futures of the pattern. Empty if they may not be listed. */
-export const listAll = async (
+/** All futures of the pattern. */
+export const listAllOrThrow = async (
   client: Pick<StoreReader, 'list'>,
   pattern: string,
   options: { readonly timeoutMs: number; readonly values?: boolean },
@@ -26,14 +26,16 @@ export const listAll = async (
   const found: Future[] = [];
   let after: string | undefined = '';
   while (after !== undefined) {
-    const page: StorePage | undefined = await ifAllowed(
-      client.list(pattern, { ...options, after, limit: pageFuturesMax }),
-    );
-    found.push(...(page?.futures ?? []));
-    after = page?.next;
+    const page: StorePage = await client.list(pattern, { ...options, after, limit: pageFuturesMax });
+    found.push(...page.futures);
+    after = page.next;
   }
   return found;
 };
+
+/** All futures of the pattern. Empty if they may not be listed. */
+export const listAll: typeof listAllOrThrow = async (client, pattern, options) =>
+  (await ifAllowed(listAllOrThrow(client, pattern, options))) ?? [];
 
 export const listAllOfPatterns = async (
   client: StoreReader,

@@ -8,6 +8,12 @@ export const nodeKey = (node: string, path: string): string => `nodes/${node}/${
 /** Matches the values that a node publishes. */
 export const nodeValuesPattern = (node: string): string => nodeKey(node, 'out/**');
 
+const valueKey = /^nodes\/[^/]+\/out\//;
+
+/** Whether the future is a value that a node has published, and that other nodes can use. */
+export const isPublishedValue = ({ key, state }: { readonly key: string; readonly state: string }): boolean =>
+  state === 'resolved' && valueKey.test(key);
+
 /** Removes the node's folder and `out/`: 'nodes/db1/out/port' becomes 'port'. Other keys stay as they are. */
 export const valueNameOf = (key: string): string => key.replace(/^nodes\/[^/]+\/(out\/)?/, '');
 

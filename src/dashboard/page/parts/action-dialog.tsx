@@ -93,6 +93,7 @@ export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element 
   };
   const isHeld = progress.kind === 'done' && progress.isHeld === true;
   const isDone = progress.kind === 'done' && !isHeld;
+  const choices = isHeld ? action.choices : undefined;
   const command = commandOf(action, text);
   const equivalentCommand = command !== undefined && (
     <div>
@@ -165,7 +166,8 @@ export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element 
           <button type="button" autofocus onClick={() => dialog.current?.close()}>
             {isDone ? 'Close' : 'Go back'}
           </button>
-          {!isDone && (
+          {choices !== undefined && <Actions actions={choices} />}
+          {!isDone && choices === undefined && (
             <button
               type="submit"
               class={action.isFinal && review === undefined ? 'final' : 'main'}

@@ -2,6 +2,7 @@
 import type { Client } from '../../../client/index.ts';
 import {
   forgetNodes,
+  NodeHasValuesError,
   planTexts,
   releaseTurn,
   RequestWarnings,
@@ -98,7 +99,7 @@ const perform = async (
     case 'rerun':
       return rerunAction(context, request);
     case 'forget':
-      return forgetAction(context, request.node);
+      return forgetAction(context, request);
     case 'release':
       return releaseAction(context, request);
     case 'run':
@@ -159,9 +160,24 @@ const releaseAction = async (
   return `Released turn ${turn} on ${node}.`;
 };
 
-const forgetAction = async (context: OperationContext, node: string): Promise<string> => {
-  await forgetNodes(context, [node]).catch(
-    rethrowWithMessages({ node_connected: `${node} is connected again, so it cannot be forgotten.` }),
-  );
-  return `The records of ${node} were deleted.`;
+const forgetAction = async (
+  context: OperationContext,
+  { node, values }: Extract<ActionRequest, { readonly name: 'forget' }>,
+): Promise<ActionOutcome | string> => {
+  try {
+    const keys = await forgetNodes(context, [node], values);
+    if (keys.length === 0) return `The records of ${node} were deleted.`;
+    return values === 'delete'
+      ? `The records and values of ${node} were deleted.`
+      : `The records of ${node} were deleted, and its values were kept.`;
+  } catch (error) {
+    if (error instanceof NodeHasValuesError)
+      return {
+        text: `Nothing was deleted. ${node} has published values, which other nodes would keep using: ${error.keysText}`,
+        isHeld: true,
+      };
+    return rethrowWithMessages({ node_connected: `${node} is connected again, so it cannot be forgotten.` })(
+      error,
+    );
+  }
 };

@@ -9,6 +9,7 @@ import type { MemberStatus } from '../../../client/index.ts';
 import { nodeRecordKey, planRunKey } from '../../../orchestration/plans/index.ts';
 import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import { connectionKey } from '../../../orchestration/waits/index.ts';
+import { nodeValuesPattern } from '../../../protocol/keys/index.ts';
 import { turnAtWorkKey, turnGrantedKey } from '../../../protocol/waiting/index.ts';
 import { shellWord } from '../../../lib/values/index.ts';
 import type { Action, PendingApproval } from '../../models/index.ts';
@@ -120,12 +121,29 @@ const drainOffers = (
 const forgetOffers = ({ rights, command }: Viewer, node: string): readonly Action[] => {
   const mayForget = rights.may('delete', connectionKey(node)) && rights.may('delete', nodeRecordKey(node));
   if (!mayForget) return [];
+  const effect = `Do this only if ${node} is gone permanently. Its node record and Puppet run history are deleted, and it is no longer reported as offline.`;
+  const choice = (values: 'delete' | 'keep', consequence: string): Action => ({
+    request: { name: 'forget', node, values },
+    label: values === 'delete' ? 'Delete and forget' : 'Keep and forget',
+    question: `${effect} ${consequence}`,
+    command: command('nodes', '--forget', node, `--${values}-values`),
+    isFinal: true,
+  });
+  const pattern = nodeValuesPattern(node);
+  const deletion = choice(
+    'delete',
+    `All values in ${pattern} are deleted too, including any secret that has no other copy.`,
+  );
   return [
     {
       request: { name: 'forget', node },
       label: `Forget ${node}`,
-      question: `Do this only if ${node} is gone permanently. Its node record and Puppet run history are deleted, and it is no longer reported as offline. Its published values are kept.`,
+      question: `${effect} If it has published values, you are asked about them first.`,
       command: command('nodes', '--forget', node),
+      choices: [
+        ...(rights.may('delete', pattern) ? [deletion] : []),
+        choice('keep', `Other nodes keep using the values in ${pattern}.`),
+      ],
       isFinal: true,
     },
   ];

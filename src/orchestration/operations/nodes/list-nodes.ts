@@ -53,7 +53,7 @@ export interface NodeRunList {
 }
 
 /** Whether the selector is just a node's name, such as `web1.example.com`. */
-const isPlainName = (selector: string): boolean => /^[\w.~:-][\w.~:@-]*$/.test(selector);
+export const isPlainName = (selector: string): boolean => /^[\w.~:-][\w.~:@-]*$/.test(selector);
 
 /** Without selectors: the runs of all nodes. */
 export const listNodeRuns = async (
