@@ -12,7 +12,7 @@
 # @param compilers
 #   The certnames of all Puppet servers that compile catalogs, if there are several. They may read all values, for lookups and reruns.
 # @param viewers
-#   The certnames of people who may read everything and write nothing.
+#   The certnames of people who may read everything but sensitive values, and write nothing.
 # @param realms
 #   Additional realms for the policy file.
 # @param policies
@@ -20,8 +20,8 @@
 # @param bindings
 #   Additional bindings for the policy file.
 # @param restrict_sensitive
-#   `true`: a node reads another node's sensitive value only if it is sealed, or if a rule in `policies` allows it. `false`: every node
-#   can read such values. Default: as `false`, with a warning.
+#   A node reads another node's sensitive value only if it is in the value's `sealed_for`, or if a rule in `policies` allows it. With
+#   `false`, every node can read the unsealed ones.
 # @param policy_source
 #   Which policies win if `futurestore acl apply` has overridden Hiera's. Default: the servers' Puppet runs fail until you decide.
 # @param endpoints
@@ -49,7 +49,7 @@ class futurestore (
   Hash[String[1], Hash[String, Data]] $realms = {},
   Hash[String[1], Array[Hash[String, Data]]] $policies = {},
   Array[Hash[String, Data]] $bindings = [],
-  Optional[Boolean] $restrict_sensitive = undef,
+  Boolean $restrict_sensitive = true,
   Optional[Enum['hiera', 'acl']] $policy_source = undef,
   Optional[Array[Pattern[/\Awss:/], 1]] $endpoints = undef,
   Optional[Pattern[/-----BEGIN CERTIFICATE-----/]] $ca = undef,

@@ -24,13 +24,6 @@ class futurestore::policy {
       |-END
   }
 
-  if $futurestore::restrict_sensitive =~ Undef and $futurestore::policy_source != 'acl' {
-    warning(@(END/L))
-      Every node can read the sensitive values under nodes/*/out that are not sealed. \
-      Set futurestore::restrict_sensitive in Hiera: true restricts them, false accepts this
-      |-END
-  }
-
   file { '/etc/futurestore/policy.yaml':
     owner        => 'futurestore',
     group        => 'futurestore',
@@ -45,7 +38,7 @@ class futurestore::policy {
         'policies'       => $futurestore::policies + $console['policies'],
         'bindings'       => $futurestore::bindings + $console['bindings'],
 
-        'restrict_sensitive' => $futurestore::restrict_sensitive == true,
+        'restrict_sensitive' => $futurestore::restrict_sensitive,
     }),
     # A server does not start with invalid policies, so the servers would stop one after another.
     validate_cmd => '/usr/bin/futurestore check-config --kind policy %',

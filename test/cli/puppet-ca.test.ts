@@ -109,7 +109,7 @@ test("unpacking a server's files again keeps the list that its host has refreshe
 
 test('the module for Puppet has the same rules', () => {
   const template = readFileSync(resolve('puppet', 'templates', 'policy.yaml.epp'), 'utf8').replace(
-    /<% if \$restrict_sensitive[^]*?else/,
+    /<% \} else \{ -%>\n +on:.*/,
     '<%',
   );
   const fixedLines = template.split('\n').filter((line) => !line.includes('<%'));

@@ -13,7 +13,7 @@ describe('roles', () => {
   test('are the same with user add, with init and in the Puppet module', () => {
     const { policies } = withRole(withRole(empty, alice, 'admin'), alice, 'viewer');
     const template = readFileSync('puppet/templates/policy.yaml.epp', 'utf8')
-      .replace(/<% if \$restrict_sensitive[^]*?else/, '<%')
+      .replace(/<% \} else \{ -%>\n +on:.*/, '')
       .replaceAll(/^.*<%.*$/gm, '');
     expect((parse(template) as PolicyDocument).policies).toMatchObject(policies);
     expect((parse(policyText()) as PolicyDocument).policies['admin']).toEqual(policies['admin']);

@@ -70,7 +70,7 @@ test('a healthy machine passes, and neither the store nor the home directory cha
   mkdirSync(home);
   const line = `doctor ${relay('web1')} --config server-1/server.yaml --profile admin.yaml --timeout 100s`;
   const result = await run(line.split(' '), { cwd: cluster.path(), env: { HOME: home, XDG_CACHE_HOME: '' } });
-  for (const check of 'certificate profile ports server socket clock policy cluster versions order'.split(
+  for (const check of 'certificate profile ports server socket clock policy cluster versions secrets order'.split(
     ' ',
   ))
     expect(result.stdout).toMatch(new RegExp(`^ok +${check} `, 'm'));
@@ -95,6 +95,7 @@ test('a node skips what it may not check, and an administrator checks it from el
     profile: passed,
     cluster: passed,
     versions: passed,
+    secrets: passed,
     order: passed,
     puppetdb: skipped,
   });

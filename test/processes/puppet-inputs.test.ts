@@ -514,6 +514,19 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
         );
     });
 
+    test("a Hiera level can be the node's own secret, but not another node's", async () => {
+      const passwordOf = async (node: string): Promise<unknown> => {
+        const uri = `nodes/${node}/out/secrets`;
+        await admin.resolve(uri, { json: { password: 'hunter2' } }, { sensitive: true });
+        const levels = [{ name: 'a', uri, data_hash: 'futurestore::hiera', options: { keys: ['password'] } }];
+        return evaluate("lookup('password')", { levels });
+      };
+      expect(await passwordOf('lb')).toBe('hunter2');
+      expect(await passwordOf('db1')).toMatch(
+        /secrets is a sensitive value of another node.*sealed_for or a rule/,
+      );
+    });
+
     test('an older relay is an error, not a missing value', async () => {
       await replaceRelay((_, response) =>
         response.writeHead(404).end('{"error":{"code":"NOT_FOUND","message":"unknown route"}}'),

@@ -1,6 +1,6 @@
 /** When a real Puppet publishes values, and what readers get. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { textOf, type Client } from '../../src/client/index.ts';
@@ -18,9 +18,9 @@ const sequence = (output: string): string =>
     .map(([, title]) => title)
     .join(' ');
 
-/** The module's rules with `restrict_sensitive`, and one explicit rule for the node `a`. */
-const restrictSensitive = (file: string, modules: string): void => {
-  const values = '{ administrators => [], restrict_sensitive => true }';
+/** The module's default rules, and one explicit rule for the node `a`. */
+const useModulePolicies = (file: string, modules: string): void => {
+  const values = '{ administrators => [] }';
   const args = ['epp', 'render', 'futurestore/policy.yaml.epp', '--modulepath', modules, '--values', values];
   const { policies } = parse(
     execFileSync('puppet', args, { encoding: 'utf8', stdio: 'pipe' }),
@@ -42,7 +42,7 @@ describe.skipIf(!puppetVersion)(`values of Puppet ${puppetVersion}`, () => {
   beforeAll(async () => {
     cluster = await ProcessCluster.create({ servers: 1 });
     agents = new PuppetAgents(cluster);
-    restrictSensitive(cluster.path('policy.yaml'), agents.modules);
+    useModulePolicies(cluster.path('policy.yaml'), agents.modules);
     cluster.startServer(1);
     await cluster.ready();
     await Promise.all([agents.add('a'), agents.add('eager', 'publish_first: true\n')]);
@@ -242,7 +242,7 @@ describe.skipIf(!puppetVersion)(`values of Puppet ${puppetVersion}`, () => {
   });
 
   // Promise: sensitive-values
-  test("with restrict_sensitive, a node reads another node's secret only if it is sealed or a rule allows it", async () => {
+  test("a node reads another node's secret only if it is sealed or a rule allows it", async () => {
     await admin.resolve('nodes/db/out/plain', 'plain');
     const sealed = await runCommand([
       'resolve',
@@ -259,13 +259,22 @@ describe.skipIf(!puppetVersion)(`values of Puppet ${puppetVersion}`, () => {
     const files = ['late', 'early', 'plain', 'sealed', 'granted'].map(
       (name) => `file { '${work(name)}': content => Sensitive(${awaiting(`nodes/db/out/${name}`)}) }`,
     );
+    for (const name of ['await', 'get']) {
+      const read = `Deferred('futurestore::${name}', ['nodes/db/out/early', { 'default' => 'default' }])`;
+      files.push(`file { '${work(`${name}-default`)}': content => ${read} }`);
+    }
     const run = agents.apply('a', `${files.join('\n')}\nnotify { 'idle': }`);
     await eventually('the run waits', async () => run.output().includes('idle'));
     await admin.resolve('nodes/db/out/late', 'late', { sensitive: true });
     const { code, output } = await run.ended;
     expect(code, output).toBe(6);
     for (const name of ['plain', 'sealed', 'granted']) expect(readFileSync(work(name), 'utf8')).toBe(name);
-    for (const name of ['early', 'late']) expect(output).toMatch(new RegExp(`${name} is sensitive.*seal it`));
+    for (const name of ['early', 'late'])
+      expect(output).toMatch(new RegExp(`${name} is sensitive.*sealed_for.*add a rule`));
+    for (const name of ['await', 'get']) {
+      expect(output).toMatch(new RegExp(`${name}-default.*early is sensitive`));
+      expect(existsSync(work(`${name}-default`))).toBe(false);
+    }
 
     const node = await cluster.connect({ profile: cluster.path('agents', 'eager.yaml') });
     await expect(node.get('nodes/db/out/granted')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
@@ -275,20 +284,5 @@ describe.skipIf(!puppetVersion)(`values of Puppet ${puppetVersion}`, () => {
       if (event.kind === 'future') seen.push(event.future.value);
     }
     expect(seen).toEqual([undefined]);
-  });
-
-  test.each([
-    ['undef', ['exposed']],
-    ['false', []],
-  ])('with restrict_sensitive => %s, the publishers of %j are warned', async (setting, warned) => {
-    const output = await apply(`
-      class { 'futurestore': servers => ['fs1'], supported => false, restrict_sensitive => ${setting} }
-      futurestore_value {
-        'nodes/a/out/exposed': value => [Sensitive('${setting}')];
-        'nodes/a/out/public': value => 'x';
-        'nodes/a/out/for-one': value => 'x', sealed_for => 'eager';
-      }`);
-    const warnings = output.matchAll(/([\w-]+)\]: the default policy lets every node read/g);
-    expect([...warnings].map(([, name]) => name)).toEqual(warned);
   });
 });

@@ -59,7 +59,7 @@ describe.skipIf(missing !== undefined)('a trial on the Puppet server', { timeout
   afterAll(() => site?.close());
 
   test('starts with one server, and a client writes from then on', async () => {
-    site.setHiera({ 'futurestore::servers': ['puppet'], 'futurestore::restrict_sensitive': true });
+    site.setHiera({ 'futurestore::servers': ['puppet'] });
     await site.runPuppet('puppet');
     site.on('puppet').write('/root/writer', writer);
     await site.on('puppet').ask('systemd-run --unit writer --setenv HOME=/root bash /root/writer');

@@ -10,9 +10,11 @@ import { stringify } from 'yaml';
 import type { AccessState } from '../../protocol/index.ts';
 import {
   canonicalJson,
+  openRules,
   policiesDifferStart,
   policyChanges,
   upgradedPolicies,
+  withRestrictedSecrets,
 } from '../../protocol/scopes/index.ts';
 import type { PolicyChange, PolicyDocument } from '../../protocol/scopes/index.ts';
 import { driftWarningStart } from './drift.ts';
@@ -32,7 +34,8 @@ import { escapeForTerminal } from '../command/output.ts';
 import { readCheckedPolicies } from '../daemons/policy-file-checks.ts';
 import { readRawPolicyDocument, readServerConfiguration, readText } from '../daemons/server-files.ts';
 import { askServer } from './recovery-requests.ts';
-import { upgradedFile } from './policy-file-edits.ts';
+import { openRuleAdvice } from './open-secrets-advice.ts';
+import { fileWithRestrictedSecrets, upgradedFile } from './policy-file-edits.ts';
 import { check, test } from './acl-decisions.ts';
 import type { CheckOptions } from './acl-decisions.ts';
 import { addRevocationCommands } from './acl-revocations.ts';
@@ -161,48 +164,69 @@ const recover = async (environment: CommandEnvironment, options: RecoverOptions)
   if (isFileOverridden) throw new EndedWith(exitCodes.conflict);
 };
 
+interface UpgradeOptions extends PolicySource {
+  readonly restrictSensitive?: true;
+}
+
+/** Restricting secrets can lock out their readers, so it happens only on request. */
+const upgraded = (before: PolicyDocument, { restrictSensitive }: UpgradeOptions): PolicyDocument => {
+  const after = upgradedPolicies(before);
+  return restrictSensitive === true ? withRestrictedSecrets(after) : after;
+};
+
 interface UpgradeReport {
   /** What was upgraded, for the JSON output. */
   readonly subject: { readonly file: string } | { readonly revision: number };
   readonly changes: readonly PolicyChange[];
+  readonly after: PolicyDocument;
   readonly messageIfChanged: string;
 }
 
 const reportUpgrade = async (
   environment: CommandEnvironment,
-  options: ClientOptions,
-  { subject, changes, messageIfChanged }: UpgradeReport,
+  options: UpgradeOptions,
+  { subject, changes, after, messageIfChanged }: UpgradeReport,
 ): Promise<void> => {
   const unchanged = changes.length === 0;
+  const open = openRules(after);
   if (options.json === true) {
-    await writeJson(environment, { ...subject, unchanged, changes });
-    return;
+    const openSecrets = open.map(({ problem }) => problem);
+    await writeJson(environment, { ...subject, unchanged, changes, ...(open.length > 0 && { openSecrets }) });
+  } else {
+    writeChanges(environment, changes);
+    const message = unchanged
+      ? 'the policies already have all rules that this version needs'
+      : messageIfChanged;
+    environment.stdout.write(`${message}\n`);
   }
-  writeChanges(environment, changes);
-  const message = unchanged
-    ? 'the policies already have all rules that this version needs'
-    : messageIfChanged;
-  environment.stdout.write(`${message}\n`);
+  for (const rule of open)
+    environment.stderr.write(`futurestore: ${openRuleAdvice(rule, options.policy === undefined)}\n`);
+  if (options.restrictSensitive === true && open.length > 0) throw new EndedWith(exitCodes.conflict);
 };
 
 const upgradeFile = async (
   environment: CommandEnvironment,
   file: string,
-  options: ClientOptions,
+  options: UpgradeOptions,
 ): Promise<void> => {
   const before = readRawPolicyDocument(file);
-  const changes = policyChanges(before, upgradedPolicies(before));
-  if (changes.length > 0) writeFileSync(file, upgradedFile(readText(file, 'the policy'), before));
+  const after = upgraded(before, options);
+  const changes = policyChanges(before, after);
+  if (changes.length > 0) {
+    const text = upgradedFile(readText(file, 'the policy'), before);
+    const isRestricting = options.restrictSensitive === true;
+    writeFileSync(file, isRestricting ? fileWithRestrictedSecrets(text, upgradedPolicies(before)) : text);
+  }
   const messageIfChanged = `updated ${escapeForTerminal(file)}: restart the servers, or run futurestore acl apply`;
-  await reportUpgrade(environment, options, { subject: { file }, changes, messageIfChanged });
+  await reportUpgrade(environment, options, { subject: { file }, changes, after, messageIfChanged });
 };
 
-const upgradeCluster = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
+const upgradeCluster = async (environment: CommandEnvironment, options: UpgradeOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   await withClient(environment, options, async (client) => {
     const state = await client.access({ timeoutMs });
     const before = await appliedDocumentOf(state);
-    const after = upgradedPolicies(before);
+    const after = upgraded(before, options);
     const changes = policyChanges(before, after);
     const document = Buffer.from(canonicalJson(after));
     const { revision } =
@@ -210,12 +234,12 @@ const upgradeCluster = async (environment: CommandEnvironment, options: ClientOp
         ? state
         : await client.applyPolicies(document, { ifRevision: state.revision, timeoutMs });
     const messageIfChanged = `all servers now use these policies (revision ${revision})`;
-    await reportUpgrade(environment, options, { subject: { revision }, changes, messageIfChanged });
+    await reportUpgrade(environment, options, { subject: { revision }, changes, after, messageIfChanged });
   });
 };
 
 /** Adds the rules that this version needs: to the file that `--policy` names, or else to the cluster's policies. */
-const upgrade = (environment: CommandEnvironment, options: PolicySource): Promise<void> =>
+const upgrade = (environment: CommandEnvironment, options: UpgradeOptions): Promise<void> =>
   options.policy === undefined
     ? upgradeCluster(environment, options)
     : upgradeFile(environment, options.policy, options);
@@ -274,7 +298,11 @@ export const addAclCommands = (program: Command, environment: CommandEnvironment
     .action((options: RecoverOptions) => recover(environment, options));
   withPolicyOption(clientCommand(acl, 'upgrade'))
     .description('add the rules that this version needs, after upgrading the servers')
-    .action((options: PolicySource) => upgrade(environment, options));
+    .option(
+      '--restrict-sensitive',
+      "also keep nodes from reading each other's secrets, and viewers from reading any",
+    )
+    .action((options: UpgradeOptions) => upgrade(environment, options));
   clientCommand(acl, 'get')
     .description("print the cluster's policies")
     .action((options: ClientOptions) => get(environment, options));

@@ -1,7 +1,14 @@
 /** Edits the text of a policy file for `acl upgrade` and `user`, preserving comments. */
 import { isScalar, isSeq } from 'yaml';
 import { editableYaml } from '../command/editable-yaml.ts';
-import { isBindingOf, missingPatterns, roleRules, withRole } from '../../protocol/scopes/index.ts';
+import {
+  isBindingOf,
+  missingPatterns,
+  openRules,
+  restrictedRule,
+  roleRules,
+  withRole,
+} from '../../protocol/scopes/index.ts';
 import type { PolicyDocument, Principal, Role } from '../../protocol/scopes/index.ts';
 
 /** Returns `text` with the key patterns that this version needs added to each rule's `on`. `document` is `text`, parsed. */
@@ -16,6 +23,26 @@ export const upgradedFile = (text: string, document: PolicyDocument): string => 
       if (isScalar(on)) file.setIn(path, [on.value, ...missing]);
       else if (isSeq(on)) for (const pattern of missing) on.add(file.createNode(pattern));
     }
+  return file.toString({ lineWidth: 0 });
+};
+
+/** Returns `text` with the changes of `withRestrictedSecrets`. `document` is `text`, parsed. */
+export const fileWithRestrictedSecrets = (text: string, document: PolicyDocument): string => {
+  const file = editableYaml(text);
+  for (const { policy, index, patterns } of openRules(document)) {
+    const rule = document.policies[policy]?.[index];
+    if (rule === undefined || patterns === undefined) continue;
+    const { added } = restrictedRule(rule, patterns);
+    const path = ['policies', policy, index];
+    if (added === undefined) {
+      file.setIn([...path, 'sensitive'], false);
+      continue;
+    }
+    const on = file.getIn([...path, 'on']);
+    if (!isSeq(on)) throw new Error(`policies.${policy}[${index}].on of the policy file is not a plain list`);
+    on.items = on.items.filter((item) => !(isScalar(item) && patterns.includes(String(item.value))));
+    file.addIn(['policies', policy], file.createNode(added, { flow: true, aliasDuplicateObjects: false }));
+  }
   return file.toString({ lineWidth: 0 });
 };
 

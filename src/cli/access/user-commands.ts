@@ -17,7 +17,7 @@ export const addUserCommands = (program: Command, environment: CommandEnvironmen
   userCommand(user, 'add')
     .description('give a user a role, and write a single-file profile for that user')
     .addOption(
-      new Option('--role <role>', 'admin has full access, viewer has read-only access')
+      new Option('--role <role>', 'admin has full access, viewer reads all but sensitive values')
         .choices(roles)
         .makeOptionMandatory(),
     )

@@ -7,6 +7,7 @@ import {
   administratorName,
   canonicalJson,
   hasRole,
+  openRules,
   type PolicyDocument,
   type Principal,
   type Role,
@@ -25,6 +26,7 @@ import { escapeForTerminal } from '../command/output.ts';
 import { locateProfile } from '../command/profile-location.ts';
 import { relayProfilePath, profileVariable } from '../command/profile-places.ts';
 import { readPolicyDocument, readRawPolicyDocument, readText } from '../daemons/server-files.ts';
+import { openRuleAdvice } from './open-secrets-advice.ts';
 import { puppetCertificate } from './puppet-certificate.ts';
 import { fileWithRole } from './policy-file-edits.ts';
 
@@ -138,6 +140,10 @@ const changeRole = async (
     environment.stderr.write(
       `futurestore: ${escapeForTerminal(file)} is now applied to the whole cluster: after you edit it, run futurestore acl apply\n`,
     );
+  // A role from an earlier release keeps its meaning.
+  for (const rule of openRules(activePolicies))
+    if (rule.policy === role)
+      environment.stderr.write(`futurestore: ${openRuleAdvice(rule, /* isApplied */ true)}\n`);
   return user;
 };
 

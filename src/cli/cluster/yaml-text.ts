@@ -113,8 +113,11 @@ const puppetBindingLines = ({ server }: PuppetRealm): string => {
   return `${nodesLine}  - { realm: puppet, principal: ${scalar(server)}, policies: [puppet-server] }\n`;
 };
 
-/** With Puppet, nodes may also read each other's outputs and certificates. */
-const puppetReadPatterns = '"nodes/*/out/**", "nodes/*/relay/certificate", ';
+/** With Puppet, nodes may also read each other's certificates and values. */
+const puppetReadPatterns = '"nodes/*/relay/certificate", ';
+const puppetReadLines = `    # To read another node's sensitive value, a node must be in its sealed_for, or have a rule without sensitive: false.
+    - { allow: [get, await, list, subscribe], on: "nodes/*/out/**", sensitive: false }
+`;
 
 /** The policies of a new cluster. */
 export const policyText = (
@@ -131,7 +134,7 @@ policies:
   agent:
     - allow: [get, await, list, subscribe]
       on: ["nodes/\${node}/**", ${puppet === undefined ? '' : puppetReadPatterns}"shared/**"]
-    - allow: [declare, resolve, reject, touch, delete]
+${puppet === undefined ? '' : puppetReadLines}    - allow: [declare, resolve, reject, touch, delete]
       on:
         - "nodes/\${node}/out/**"
         # The node's Puppet runs, waits, turns, node record and order results.

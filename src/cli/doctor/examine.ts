@@ -36,6 +36,7 @@ import { isInstalledFile, mayExist, type Machine } from './machine.ts';
 import { checkPuppet } from './puppet.ts';
 import { checkRerunService, checkServiceUnit } from './puppetdb.ts';
 import { checkSocket } from './relay.ts';
+import { checkSecrets } from './secrets.ts';
 import { checkSelinux } from './selinux.ts';
 import { checkServiceUser, clockWait, type Service, type ShowUnit } from './units.ts';
 
@@ -83,7 +84,7 @@ const needsAdministrator = (
     : [unknown(`${principal} may not ${action}: use --profile with an administrator's profile`)];
 
 /**
- * Checks the servers' status and versions and the PuppetDB service, and sends the node a test order. `node` is undefined on a server without
+ * Checks the servers' status, versions and policies and the PuppetDB service, and sends the node a test order. `node` is undefined on a server without
  * a relay. `unconnected`: the finding if there is no connection.
  */
 const examineCluster = async (
@@ -111,6 +112,7 @@ const examineCluster = async (
     // Without the servers' versions, report any problems, but do not claim that the versions match.
     return [...findings.filter(({ status }) => status !== 'ok'), ...noStatus];
   });
+  await run('secrets', () => (connection === undefined ? unconnected : checkSecrets(connection)));
   await run('order', () => {
     if (node === undefined) return noRelay;
     return connection === undefined || node.name === undefined

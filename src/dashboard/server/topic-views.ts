@@ -78,10 +78,11 @@ const followFuture = (key: string, { client, changed, signal }: Options): Latest
   let knownFuture: KnownFuture | undefined;
   const subscription = new FollowedKeys({
     client,
-    patterns: [key],
+    // If a sensitive value is withheld, a subscription to its key is denied. One to a pattern reports the future without it.
+    patterns: [key, key.replace(/^[^/]+/, '*')],
     read: (future) => future,
-    put: (_, future) => {
-      knownFuture = future ?? 'absent';
+    put: (changedKey, future) => {
+      if (changedKey === key) knownFuture = future ?? 'absent';
     },
     changed: () => {
       // Loading is complete when the subscription is denied or has caught up. If no future has arrived by then, there is none to show.

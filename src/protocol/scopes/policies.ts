@@ -19,6 +19,7 @@ import {
   compileVariables,
   type Variables,
 } from './realms-and-bindings.ts';
+import { viewerRole } from './roles.ts';
 import type { VariableValues } from './rule-trie.ts';
 import { compileRules } from './rules.ts';
 import type { Policies, Principal, Scope } from './scope.ts';
@@ -38,6 +39,8 @@ interface AppliedBindings {
   readonly values: Readonly<Record<string, string>>;
   readonly common: ReadonlySet<string>;
   readonly own: ReadonlySet<string>;
+  /** The common policies that give this principal no sensitive values. */
+  readonly withoutSecrets: readonly string[];
 }
 
 /** Throws PolicyError with all problems of the document. */
@@ -81,6 +84,7 @@ class CompiledPolicies implements Policies {
   /** The bindings of single principals, by 'realm name'. The name of a realm has no space. */
   readonly #principalBindings = new Map<string, Binding[]>();
   readonly #ruleSets = new Map<string, RuleSet>();
+  readonly #hasViewersWithoutSecrets: boolean;
 
   constructor(
     document: PolicyDocument,
@@ -90,6 +94,8 @@ class CompiledPolicies implements Policies {
     this.document = document;
     this.#realms = realms;
     this.#policies = policies;
+    const viewerRules = policies.get(viewerRole) ?? [];
+    this.#hasViewersWithoutSecrets = viewerRules.some(({ excludesSensitive }) => excludesSensitive === true);
     for (const variables of realms.values()) {
       for (const name of variables.keys()) {
         if (!this.#variableNumbers.has(name)) this.#variableNumbers.set(name, this.#variableNumbers.size);
@@ -111,9 +117,11 @@ class CompiledPolicies implements Policies {
   scopeFor(principal: Principal): Scope {
     // A principal of an unknown realm has no rules, so it may do nothing.
     if (!this.#realms.has(principal.realm)) return new BoundScope([], [], {});
-    const { values, common, own } = this.#applyBindings(principal);
+    const { values, common, own, withoutSecrets } = this.#applyBindings(principal);
     // The common policies get a separate rule set, so that many principals can share it.
-    const ruleSets = [common, own].filter(({ size }) => size > 0).map((names) => this.#ruleSetOf(names));
+    const ruleSets = [common, own]
+      .filter(({ size }) => size > 0)
+      .map((names) => this.#ruleSetOf(names, withoutSecrets));
     const scope = new BoundScope(ruleSets, this.#valuesByNumber(values), values);
     // A capped realm, such as a console's, has a fixed upper bound on its permissions.
     return this.document.realms[principal.realm]?.capped === true ? cappedScope(scope, principal) : scope;
@@ -140,8 +148,25 @@ class CompiledPolicies implements Policies {
       realm,
       hasValue,
     );
+    const withoutSecrets = this.#policiesWithoutSecrets(realm, hasValue, common, own);
     for (const policy of common) own.delete(policy);
-    return { values, common, own };
+    return { values, common, own, withoutSecrets };
+  }
+
+  /**
+   * A viewer's certificate is in the realm of the nodes, but the secrets that all nodes share are not meant for people. So a viewer gets
+   * secrets only from bindings that select it, if the role's own rule excludes them.
+   */
+  #policiesWithoutSecrets(
+    realm: string,
+    hasValue: (variable: string, value: string) => boolean,
+    common: ReadonlySet<string>,
+    own: ReadonlySet<string>,
+  ): readonly string[] {
+    if (!this.#hasViewersWithoutSecrets || !(own.has(viewerRole) || common.has(viewerRole))) return [];
+    const groupBindings = this.#commonBindings.filter(({ where }) => where.length > 0);
+    const selected = new Set([...own, ...boundPolicies(groupBindings, realm, hasValue)]);
+    return selected.has(viewerRole) ? [...common].filter((policy) => !selected.has(policy)) : [];
   }
 
   /** The values as an array indexed by variable number, for use in patterns. A value that is no valid key segment counts as missing. */
@@ -152,14 +177,18 @@ class CompiledPolicies implements Policies {
     });
   }
 
-  #ruleSetOf(names: ReadonlySet<string>): RuleSet {
-    const key = JSON.stringify([...names]);
+  #ruleSetOf(names: ReadonlySet<string>, withoutSecrets: readonly string[]): RuleSet {
+    const key = JSON.stringify([[...names], withoutSecrets]);
     const cached = this.#ruleSets.get(key);
     if (cached !== undefined) return cached;
-    const ruleSet = new RuleSet(
-      [...names].flatMap((name) => this.#policies.get(name) ?? []),
-      this.#variableNumbers,
-    );
+    const rules = [...names]
+      .flatMap((name) => this.#policies.get(name) ?? [])
+      .map((rule) =>
+        rule.effect === 'allow' && withoutSecrets.includes(rule.policy)
+          ? { ...rule, excludesSensitive: true }
+          : rule,
+      );
+    const ruleSet = new RuleSet(rules, this.#variableNumbers);
     const [oldest] = this.#ruleSets.keys();
     if (this.#ruleSets.size >= ruleSetsMax && oldest !== undefined) this.#ruleSets.delete(oldest);
     this.#ruleSets.set(key, ruleSet);

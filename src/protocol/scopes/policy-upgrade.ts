@@ -18,15 +18,16 @@ export const nodeWrittenKeys = [
   'classes',
 ];
 
-const allValuesPattern = 'nodes/*/out/**';
+export const allValuesPattern = 'nodes/*/out/**';
 const allCertificatesPattern = 'nodes/*/relay/certificate';
 
 /** Matches the policy pattern `nodes/${node}/run`, whatever the variable is called, and captures `nodes/${node}`. */
 const ownRunRegex = /^(nodes\/\$\{[^}/]+\})\/run$/;
 /** Likewise matches `nodes/${node}/**`. */
-const ownKeysRegex = /^nodes\/\$\{[^}/]+\}\/\*\*$/;
+export const ownKeysRegex = /^nodes\/\$\{[^}/]+\}\/\*\*$/;
 
-const patternsOf = ({ on = [] }: RuleDocument): readonly string[] => (typeof on === 'string' ? [on] : on);
+export const patternsOf = ({ on = [] }: RuleDocument): readonly string[] =>
+  typeof on === 'string' ? [on] : on;
 
 /** A rule that lets a node write its own `run` key must also cover `nodeWrittenKeys`. */
 const requiredWritePatterns = (patterns: readonly string[]): readonly string[] =>

@@ -5,7 +5,8 @@ import type { Principal } from './scope.ts';
 /** The principal to which the policies of a new cluster give all rights. */
 export const administratorName = 'admin';
 
-export const roles = ['admin', 'viewer'] as const;
+export const viewerRole = 'viewer';
+export const roles = ['admin', viewerRole] as const;
 export type Role = (typeof roles)[number];
 
 /** Used where the document has no policy with the role's name. The Puppet module's template has the same rules. */
@@ -25,7 +26,7 @@ export const roleRules: Readonly<Record<Role, readonly RuleDocument[]>> = {
     { allow: ['acl.get', 'acl.change'] },
   ],
   viewer: [
-    { allow: ['get', 'await', 'list', 'subscribe'], on: '**' },
+    { allow: ['get', 'await', 'list', 'subscribe'], on: '**', sensitive: false },
     { allow: ['cluster.status', 'member.list'] },
     // Otherwise the binding for the whole realm would let a viewer pose as a node.
     { deny: ['declare', 'resolve', 'reject', 'touch', 'delete'], on: '**' },

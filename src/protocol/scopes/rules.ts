@@ -26,7 +26,8 @@ const effects = ['allow', 'deny', 'limit'] as const satisfies readonly Effect[];
 
 const valueVerbs: ReadonlySet<string> = new Set(['*', 'get', 'await', 'subscribe']);
 
-const allowsValues = ({ allow = [] }: RuleDocument): boolean => allow.some((verb) => valueVerbs.has(verb));
+export const allowsValues = ({ allow = [] }: RuleDocument): boolean =>
+  allow.some((verb) => valueVerbs.has(verb));
 
 export function compileRules(
   policy: string,

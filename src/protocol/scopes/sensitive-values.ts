@@ -17,5 +17,5 @@ export const sensitiveRefusal = (
   // without them, and must allow the access too.
   const { forSensitive } = scope;
   if (forSensitive === undefined || forSensitive.allows(verb, key)) return undefined;
-  return `the value of ${key} is sensitive, and the policies allow ${verb} only for other values (sensitive: false): seal it for its readers, or add a rule that lets them read this key`;
+  return `the value of ${key} is sensitive, and the policies allow ${verb} only for other values: seal it for its readers (sealed_for, or --sealed-for), or add a rule that allows them to ${verb} this key`;
 };
