@@ -1,6 +1,5 @@
 /**
- * Deletes the status records of nodes that have been offline for a week. Turns that they keep stay. A node that has published values
- * stays listed, because other nodes keep using them until an administrator decides.
+ * Deletes the status records of nodes that have been offline for a week. Their values, and turns that they keep, stay.
  *
  * Only time in which the servers ran counts. Each sweep adds it up in the store, so the count outlasts elections and restarts. No other
  * timer ends a node, except the TTL of an older relay's record.
@@ -11,7 +10,6 @@ import {
   connectionKey,
   connectionsPattern,
   isNodeStatusKey,
-  isPublishedValue,
   nodeGoneAfterMs,
   nodeKeysPattern,
   nodeOfKey,
@@ -136,9 +134,7 @@ function* forget(
 function* countOrForget(context: Context, node: string, trace: Future): Coroutine<string | undefined> {
   const { store } = context;
   const status = new Map<string, Future>();
-  let valueKey: string | undefined;
   yield* store.scan([nodeKeysPattern(node)], { values: false }, (future) => {
-    if (isPublishedValue(future)) valueKey ??= future.key;
     if (isNodeStatusKey(future.key)) status.set(future.key, future);
   });
   const count = yield* store.get(offlineTimeKey(node));
@@ -158,16 +154,13 @@ function* countOrForget(context: Context, node: string, trace: Future): Coroutin
   const offlineMs = last.offlineMs + Math.min(Math.max(0, elapsedMs), stepMsMax);
   // A record without a TTL is not a relay's: the PuppetDB service has taken the node over.
   const isTakenOver = record !== undefined && record.expiresAtMs === undefined;
-  const isGone = offlineMs >= nodeGoneAfterMs;
-  if (isGone && isTakenOver) return undefined;
-  if (isGone && valueKey === undefined) return yield* forget(context, node, leftovers, trace);
-  // The count continues for a node with values: without a recent one, a node whose record has expired is not listed.
+  if (offlineMs >= nodeGoneAfterMs)
+    return isTakenOver ? undefined : yield* forget(context, node, leftovers, trace);
   if (Math.abs(elapsedMs) < stepMsMin) return undefined;
   // As the producer too, so that the count can be deleted with the same permissions.
   const { producer } = trace;
   const operation = countOperation(node, offlineMs, count);
   const outcome = yield* write(context, producer, [operation], { producer, author: undefined });
-  if (isGone) return `other nodes may still use its values, such as ${valueKey}`;
   return elapsedMs >= nodeGoneAfterMs ? refusalOf(outcome) : undefined;
 }
 
