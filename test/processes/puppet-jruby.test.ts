@@ -74,6 +74,8 @@ const words = [
   'abcdef.0123456789abcdef',
   '_ldap',
   5432,
+  'db-1',
+  'DB1',
   '192.0.2.7',
   '192.0.2.256',
   '192.0.2.07',
@@ -207,7 +209,7 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
 
     test('no value of a placeholder can add a line, a quote, an option or a command', () => {
       expect(result.accepted).toEqual({
-        word: words,
+        word: ['_ldap', 5432, 'db-1'],
         host: words,
         token: [...words, ...tokens],
         ipv4: ['192.0.2.7'],

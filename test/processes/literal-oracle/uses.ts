@@ -79,7 +79,7 @@ const addressUses: readonly Use[] = [
     value: '2001:db8::7',
     code: `${postgresql}
       postgresql::server::pg_hba_rule { '$id': type => host, database => app, user => app, auth_method => md5,
-        address => if "\${value}" =~ /Deferred/ { $value } else { "\${value}/128" } }`,
+        address => if $value =~ Deferred { $value } else { "\${value}/128" } }`,
     before: "Class['postgresql::server']",
     file: '/srv/pg_hba.conf',
     resources: /pg_hba\.conf\]/,

@@ -3,6 +3,7 @@
 require 'digest'
 require 'erb'
 require 'json'
+require 'rubygems'
 
 module Puppet
   class Error < RuntimeError; end

@@ -44,7 +44,8 @@ module PuppetX
       # @param complete [Boolean] false if the compilation has failed
       # @param error [Exception, nil] why
       def finish(complete:, error: nil)
-        return unless agent_run?
+        # CompileChecks compiles a second catalog, which no node gets.
+        return if !agent_run? || (complete && @compiler.instance_variable_get(:@futurestore_discarded))
 
         # The failure may have come before `include futurestore`.
         @settings ||= @compiler.with_context_overrides { RerunSettings.lookup(@compiler.topscope) } unless complete

@@ -2,7 +2,9 @@
 
 require 'English'
 require 'puppet'
+require_relative 'compile_checks'
 require_relative 'graph'
+require_relative 'known_puppet'
 require_relative 'messages'
 require_relative 'opaque'
 require_relative 'outcome'
@@ -16,8 +18,6 @@ module PuppetX
     # Installs the extensions that make Puppet aware of futures. Each is a Module#prepend that calls the original method.
     # docs/internals/puppet.md explains why each is needed.
     module Hooks
-      # The versions that this was tried with, or that have the same source in these places.
-      VERSIONS = Gem::Requirement.new('>= 7.17', '< 10')
       FILES = %w[configurer transaction transaction/additional_resource_generator graph/relationship_graph
                  pops/evaluator/deferred_resolver].freeze
 
@@ -48,6 +48,8 @@ module PuppetX
           return warn_unknown(reason) if reason
 
           (places + optional_places.select { |place| place.mismatches.empty? }).each(&:patch)
+          # `puppet apply` compiles after it has collected facts.
+          CompileChecks.start
         end
 
         def active?
@@ -63,13 +65,10 @@ module PuppetX
 
         # @return [String, nil] why the patches do not fit this Puppet
         def mismatch
-          return 'the supported versions are 7.17 to 9' unless VERSIONS.satisfied_by?(Gem::Version.new(Puppet.version))
-
-          FILES.each { |file| require "puppet/#{file}" }
-          changed = places.flat_map(&:mismatches)
-          "missing or changed: #{changed.join(', ')}" if changed.any?
-        rescue ScriptError, StandardError => e
-          Excerpt.of(e.message).lines.first.to_s.chomp
+          KnownPuppet.mismatch do
+            FILES.each { |file| require "puppet/#{file}" }
+            places
+          end
         end
 
         def warn_unknown(reason)

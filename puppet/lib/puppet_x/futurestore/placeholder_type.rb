@@ -1,7 +1,6 @@
 # frozen_string_literal: true
 
 require 'ipaddr'
-require 'set'
 require_relative 'errors'
 
 module PuppetX
@@ -14,19 +13,19 @@ module PuppetX
       NEWER_OPTION = 'placeholder of type host or token (needs a current module on the node)'
       OPTIONS = [OPTION, NEWER_OPTION].freeze
       DESCRIPTIONS = {
-        'word' => 'a word (up to 253 of A-Z a-z 0-9 _ . -, not starting with . or -)',
+        'word' => 'a word (up to 253 of a-z 0-9 _ -, not starting with -)',
         'host' => 'a host name (up to 253 of A-Z a-z 0-9 _ . -, not starting with . or -)',
         'token' => 'a token (up to 8192 of A-Z a-z 0-9 _ . - + / =, not starting with . - or =, and without /.; or a join token of k3s)',
         'ipv4' => 'an IPv4 address',
         'ipv6' => 'an IPv6 address'
       }.freeze
       OCTET = /25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d/.freeze
-      WORD = /\A\w[\w.-]{0,252}\z/.freeze
       # Of a join token of k3s or RKE2: the hash of the CA, and a user unless a bootstrap token follows.
       K3S_PREFIX = /K10\h{1,64}::(?:server:|node:)?/.freeze
       PATTERNS = {
-        'word' => WORD,
-        'host' => WORD,
+        # Its placeholder has no dot and no capital, so nothing would show that a manifest has split it or lowered its case.
+        'word' => /\A[a-z\d_][a-z\d_-]{0,252}\z/,
+        'host' => /\A\w[\w.-]{0,252}\z/,
         # With /../ it could leave a directory. Other colons could add fields to a line, as in .pgpass, where a module would escape them.
         'token' => %r{\A(?!.*/\.)(?:#{K3S_PREFIX})?[\w+/][\w.+/=-]{0,8191}\z},
         'ipv4' => /\A#{OCTET}(\.#{OCTET}){3}\z/,
@@ -72,13 +71,10 @@ module PuppetX
           refuse("the placeholder for #{key} #{mismatch(type, value)}: correct the value#{alternative(key, value, secret)}")
         end
 
-        # A word's placeholder has neither, so nothing shows that a manifest has changed them.
-        def warn_of_lost_changes(type, key, value)
-          return unless type == 'word' && value.to_s.match?(/[.A-Z]/) && (@warned ||= Set.new).add?(key)
-
-          Puppet.warning("the placeholder for #{key} is a word, but its value has a dot or a capital. If a manifest shortens it, " \
-                         "lowers its case or replaces its dots, that change is lost. Set 'type' => 'host', which notices such " \
-                         'changes, or use futurestore::lookup')
+        # @return [String, nil] the end of a sentence that advises a type that the value fits
+        def other_type(value)
+          fitting = %w[host ipv6 token].find { |type| fits?(type, value) }
+          ", or set 'type' => '#{fitting}'" if fitting
         end
 
         private
@@ -88,8 +84,7 @@ module PuppetX
             ". Any other secret cannot pass through a module's template: render the file on the node, with " \
               "Deferred('inline_epp', ['…<%= $value %>…', { 'value' => Deferred('futurestore::await', ['#{key}']) }])"
           else
-            fitting = %w[host ipv6 token].find { |type| fits?(type, value) }
-            fitting ? ", or set 'type' => '#{fitting}'" : ', or use futurestore::lookup'
+            other_type(value) || ', or use futurestore::lookup'
           end
         end
 

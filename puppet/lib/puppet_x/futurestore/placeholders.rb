@@ -1,11 +1,13 @@
 # frozen_string_literal: true
 
+require_relative 'compile_checks'
 require_relative 'need'
 require_relative 'placeholder_computations'
 require_relative 'placeholder_tokens'
 require_relative 'placeholder_type'
 require_relative 'settings'
 require_relative 'text_awaits'
+require_relative 'unknown_text'
 
 module PuppetX
   module Futurestore
@@ -62,6 +64,8 @@ module PuppetX
         @deferred = Puppet::Pops::Types::TypeFactory.deferred.implementation_class
         check_node
         PlaceholderComputations.install if @computations
+        CompileChecks.start
+        CompileChecks.activate&.comparisons&.placeholders = self
       end
 
       # Equal calls get equal strings.
@@ -76,12 +80,29 @@ module PuppetX
         token.dup
       end
 
+      # @return [Comparisons::Unknown, nil] nil: the text has nothing of a placeholder
+      def unknown(text)
+        plain, found = split(text).partition.with_index { |_, index| index.even? }
+        return if found.empty?
+
+        calls = @calls.values_at(*found)
+        # What was cut, altered or computed may be any text.
+        whole = UnknownText.new(plain, calls.map { |call| PlaceholderType.in_options(call.options) }) if calls.all?
+        Comparisons::Unknown.new(call_of(found.first), whole)
+      end
+
+      # @return [Call, nil] that of the first placeholder in the value
+      def call_in(value)
+        rewrite(value) { |pieces| return call_of(pieces[1]) }
+        nil
+      end
+
       def replace
         @compiler.catalog.resources.each { |resource| replace_in(resource) }
         lost = @calls.each_value.find { |call| !call.used }
         return unless lost
 
-        fail_at(lost, "the #{lost} appears nowhere in the catalog. If it is hashed, encoded or compared, #{lost.advice}. " \
+        fail_at(lost, "the #{lost} appears nowhere in the catalog. If it is hashed or encoded, #{lost.advice}. " \
                       'If this node does not need it, move the call to where it is used')
       end
 
@@ -119,7 +140,7 @@ module PuppetX
         rewrite([keys, options]) { raise ArgumentError, 'its arguments cannot contain a placeholder: use futurestore::lookup for that value' }
         return if !need.default? || PlaceholderType.fits?(type, need.default)
 
-        raise ArgumentError, "default #{PlaceholderType.mismatch(type, need.default)}"
+        raise ArgumentError, "default #{PlaceholderType.mismatch(type, need.default)}: correct it#{PlaceholderType.other_type(need.default)}"
       end
 
       def replace_in(resource)
@@ -220,8 +241,8 @@ module PuppetX
         await = "Deferred('futurestore::await', [#{calls.first.keys.inspect.tr('"', "'")}])"
         fail_at(resource, "text that #{source.place} has computed from the #{calls.join(' or the ')} #{problem}, and is wrong for " \
                           "the real value: #{calls.first.advice}. Use #{await} only if the module documents that this parameter " \
-                          "takes a Deferred. Any other module would silently compute with the call's text, which anyone can guess. " \
-                          "If the wrong text does no harm, set check_placeholder_hashes: false in #{Settings.file} on the Puppet server")
+                          "takes a Deferred. If the wrong text does no harm, set check_placeholder_hashes: false in #{Settings.file} " \
+                          'on the Puppet server')
       end
 
       # The text itself may be a password.
