@@ -52,7 +52,9 @@ describe.skipIf(!hasConcat)('the checks of a compilation', () => {
   const evaluate = async (expression: string, start = variables): Promise<unknown> => {
     const manifest = `${start}\nnotify { 'result': message => [${expression}] }`;
     const { catalog, error } = await compiler.compile(manifest, { facts });
-    return error ?? [catalog?.resources.find(({ title }) => title === 'result')?.parameters?.['message']].flat()[0];
+    return (
+      error ?? [catalog?.resources.find(({ title }) => title === 'result')?.parameters?.['message']].flat()[0]
+    );
   };
 
   // Promise: puppet-placeholders
@@ -147,7 +149,9 @@ describe.skipIf(!hasConcat)('the checks of a compilation', () => {
     const before = calls();
     expect(await evaluate("counted('web1') =~ counted(/^web/)")).toBe(true);
     expect(calls() - before).toBe(2);
-    expect(await evaluate('5 =~ /a/', awaiting)).toMatch(/Left match operand must result in a String.*line: 2/);
+    expect(await evaluate('5 =~ /a/', awaiting)).toMatch(
+      /Left match operand must result in a String.*line: 2/,
+    );
   });
 
   test('each function gets its own advice, and no error quotes the other operand', async () => {
@@ -214,6 +218,19 @@ describe.skipIf(!hasConcat)('the checks of a compilation', () => {
       expect((await freshCompiler().compile(manifest)).error, manifest).toContain('is compared');
   });
 
+  test('a fresh compiler checks an ordered class', async () => {
+    const sections = [{ kind: 'class', name: 'shop', parameters: {} }];
+    await node.admin.batch((batch) => {
+      batch.declare('nodes/a/orders/r1/shop/result');
+      batch.resolve('nodes/a/orders/r1/shop', { json: { work: { kind: 'apply', sections } } });
+    });
+    const { error } = await freshCompiler().compile(
+      `futurestore::orders() class shop { ${awaiting} $primary = $await == 'web1' }`,
+      { node: 'a', facts: { futurestore_order: 'r1/shop/1' } },
+    );
+    expect(error).toContain('is compared');
+  });
+
   test('only the first catalog is compiled twice, and only if a Deferred precedes the class', async () => {
     const counts = async (manifest: string): Promise<number[]> => {
       const fresh = freshCompiler();
@@ -232,7 +249,9 @@ describe.skipIf(!hasConcat)('the checks of a compilation', () => {
   test('a catalog without futures is not checked, also after one with futures', async () => {
     await evaluate('1');
     const text = `"Deferred({'name' => 'futurestore::await', 'arguments' => ['shared/x']})"`;
-    expect(await evaluate(`${text} == 'a' or md5(${text}) == 'a' or Deferred(upcase, [a]) == 'A'`, '')).toBe(false);
+    expect(await evaluate(`${text} == 'a' or md5(${text}) == 'a' or Deferred(upcase, [a]) == 'A'`, '')).toBe(
+      false,
+    );
   });
 
   test('an unknown Puppet gets no check but a warning', async () => {
@@ -245,8 +264,12 @@ describe.skipIf(!hasConcat)('the checks of a compilation', () => {
 
   test('puppet apply checks a manifest without the class, and the node may compare and hash', async () => {
     await node.publish({ primary: 'web1' });
-    const refused = await node.apply(`file { "$d/role": content => String(await('primary') == 'web1') }`).ended;
-    expect([refused.code, refused.output]).toEqual([1, expect.stringContaining('shared/primary is compared')]);
+    const refused = await node.apply(`file { "$d/role": content => String(await('primary') == 'web1') }`)
+      .ended;
+    expect([refused.code, refused.output]).toEqual([
+      1,
+      expect.stringContaining('shared/primary is compared'),
+    ]);
     const { output } = await node.apply(`file { "$d/role":
       content => Deferred('inline_epp', ['<%= $value == web1 %> <%= md5($value).size %>', { value => await('primary') }]) }`)
       .ended;
@@ -257,7 +280,8 @@ describe.skipIf(!hasConcat)('the checks of a compilation', () => {
   test('a word has no dot and no capital, because a manifest could not change them', async () => {
     await node.publish({ dot: 'db1.example.org', capital: 'DB1', plain: 'db-1' });
     const { output } = await node.apply(`[dot, capital, plain].each |$name| {
-      file { "$d/$name": content => futurestore::placeholder("shared/$name").downcase.split('[.]')[0] } }`).ended;
+      file { "$d/$name": content => futurestore::placeholder("shared/$name").downcase.split('[.]')[0] } }`)
+      .ended;
     expect(node.files('dot', 'capital', 'plain'), output).toEqual({ plain: 'db-1' });
     for (const name of ['dot', 'capital'])
       expect(errorOf(output, name)).toMatch(/must be a word.*set 'type' => 'host'/);

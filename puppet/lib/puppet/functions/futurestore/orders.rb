@@ -18,6 +18,9 @@ Puppet::Functions.create_function(:'futurestore::orders', Puppet::Functions::Int
     # A compilation from stored facts, as `puppet catalog compile` does it, is no run of the node.
     return if wanted.nil? || compiler.node.trusted_data['authenticated'] != 'remote'
 
+    # The catalog omits the class `futurestore`, which starts these.
+    require_relative '../../../puppet_x/futurestore/compile_checks' unless defined?(PuppetX::Futurestore::CompileChecks)
+    PuppetX::Futurestore::CompileChecks.start
     require_relative '../../../puppet_x/futurestore/ordered_class' unless defined?(PuppetX::Futurestore::OrderedClass)
     PuppetX::Futurestore::OrderedClass.compile(compiler, wanted, socket)
   end
