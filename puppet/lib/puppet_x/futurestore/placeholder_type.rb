@@ -84,7 +84,7 @@ module PuppetX
             ". Any other secret cannot pass through a module's template: render the file on the node, with " \
               "Deferred('inline_epp', ['…<%= $value %>…', { 'value' => Deferred('futurestore::await', ['#{key}']) }])"
           else
-            other_type(value) || ', or use futurestore::lookup'
+            "#{other_type(value)}, or use futurestore::lookup"
           end
         end
 
