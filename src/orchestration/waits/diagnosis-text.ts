@@ -114,7 +114,7 @@ function rootCauseText({ key, delays, rootCause }: Diagnosis, { canSeeKey, nowMs
     // The key is settled, but the wait is for a later generation.
     case 'earlier':
       if (rootCause.sealedFor !== undefined)
-        return `${subject} is sealed for ${readersText(rootCause.sealedFor)}; ${rootCause.node} must run again to add readers${ongoingWorkText(rootCause)}`;
+        return `${subject} is sealed for ${rootCause.sealedFor.length > 0 ? readersText(rootCause.sealedFor) : 'other readers'}; ${rootCause.node} must run again to add readers or their new keys${ongoingWorkText(rootCause)}`;
       return `${subject} is at generation ${rootCause.generation}, but generation ${rootCause.leastGeneration} is required${ongoingWorkText(rootCause)}`;
     // `afterText` has already described the wait for a pattern.
     case 'pattern':

@@ -3,6 +3,7 @@
  *
  * Each link of the chain is a `Delay`: a producer, and what it awaits before it can publish.
  */
+import { sealedContentType } from '../../protocol/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { nodeOfKey, parseTurnKey, publisherOfKey } from '../../protocol/keys/index.ts';
 import type { SetsWait } from '../../protocol/waiting/index.ts';
@@ -16,11 +17,16 @@ export type ShownFuture = Pick<
   Future,
   'state' | 'generation' | 'producer' | 'changedAtMs' | 'expiresAtMs' | 'rejection' | 'sealed'
 > & {
+  readonly contentType?: string;
   /** Pending, and its producer has had no connection since then. */
   readonly producerGoneSinceMs?: number;
   /** If the producer stays offline, the future is rejected with PRODUCER_LOST at this time. */
   readonly producerLostAtMs?: number;
 };
+
+/** A listing has only the content type of a sealed value. A future that was opened has its own content type, and its readers. */
+export const isSealed = (future: ShownFuture | undefined): boolean =>
+  future?.sealed !== undefined || future?.contentType === sealedContentType;
 
 /** The cluster state that a diagnosis reads. */
 export interface WaitContext {
@@ -86,7 +92,7 @@ export type RootCause =
         readonly atMs: number;
         readonly generation: number;
         readonly leastGeneration: number;
-        /** Only these nodes can read the value. Others automatically await the next generation. */
+        /** Only these nodes can read the value. Others automatically await the next generation. Empty if they are unknown. */
         readonly sealedFor?: readonly string[];
       })
   /** The last producer waits for keys that match a pattern. */
@@ -270,7 +276,7 @@ function settledCause(
       atMs: changedAtMs,
       generation,
       leastGeneration,
-      ...(future.sealed !== undefined && { sealedFor: future.sealed.for }),
+      ...(isSealed(future) && { sealedFor: future.sealed?.for ?? [] }),
     };
   const { code = '', message = '' } = future.rejection ?? {};
   return { kind: 'rejected', ...nextProducer, atMs: changedAtMs, code, message };

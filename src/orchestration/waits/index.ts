@@ -19,6 +19,7 @@ export {
 } from '../../protocol/keys/index.ts';
 export type { KnownNodes, PlanHold } from './activity.ts';
 export { deadlockText } from './deadlock-text.ts';
+export { withEffectiveWaits } from './sealed-waits.ts';
 export { missingKeys, urgencyOf } from './missing-keys.ts';
 export type { Cause, JudgedWaiter, MissingKey } from './missing-keys.ts';
 export { nearestKey } from './nearest-key.ts';

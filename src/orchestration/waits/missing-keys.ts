@@ -12,6 +12,7 @@ import { deadlockWaits, rootCauseOfFuture, rootKeyOf, diagnoseKey } from './diag
 import type { RootCause, WaitContext, ShownFuture, Diagnosis } from './diagnosis.ts';
 import { diagnosisText, type DiagnosisReader } from './diagnosis-text.ts';
 import { principalDisplayName } from './phrases.ts';
+import { effectiveWait } from './sealed-waits.ts';
 import type { Waiter } from './waiters.ts';
 
 /** The root causes, most urgent first. */
@@ -176,9 +177,10 @@ const groupWaiters = (
 ): ReadonlyMap<string, Group> => {
   const groups = new Map<string, Group>();
   for (const waiter of waiters) {
-    const explanations = explainer.explain(waiter.wait);
+    const wait = effectiveWait(waiter.wait, waiter.principal, context);
+    const explanations = explainer.explain(wait);
     const isStuck = context.graph.isStuck(waiter.record, waiter.index);
-    const judged = { ...waiter, isStuck, isStalled: isStuck || isStalledWait(waiter.wait, explanations) };
+    const judged = { ...waiter, isStuck, isStalled: isStuck || isStalledWait(wait, explanations) };
     for (const [groupId, explanation] of explanations) {
       const group = groups.get(groupId);
       if (group === undefined) groups.set(groupId, { key: groupId, explanation, waiters: [judged] });

@@ -55,7 +55,7 @@ describe('why a key is not there', () => {
     [
       'it was sealed for others',
       future('db1', { state: 'resolved', sealed: { for: ['web1', 'web2'] } }),
-      'db/x is sealed for web1 and web2; db1 must run again to add readers',
+      'db/x is sealed for web1 and web2; db1 must run again to add readers or their new keys',
     ],
     ['it is there', future('db1', { state: 'resolved', generation: 2 }), 'db/x is resolved'],
   ])('%s', (_, one, text) => {

@@ -8,6 +8,7 @@ import type {
   StoredRecord,
   Waiter,
 } from '../../../src/orchestration/waits/index.ts';
+import { sealedContentType } from '../../../src/protocol/index.ts';
 import { allOf, applying, nowMs, pendingOf, runOf, stateOf, waiting } from './support/facts.ts';
 
 const minute = 60_000;
@@ -231,4 +232,34 @@ test.each([
   const [one] = missing({ futures: { [setting]: future }, records: [waiting('db1', 1, [allOf(setting)])] });
   expect(one?.advice).toContain(advice);
   expect(one?.node).not.toBe('db1');
+});
+
+describe('a wait for a sealed value', () => {
+  const [plain, other] = ['nodes/db1/out/host', 'nodes/db1/out/token'];
+  const resolved = { state: 'resolved' } as const;
+  const sealedFor = (...names: readonly string[]) => ({ ...resolved, sealed: { for: names } });
+  const explained = (futures: NonNullable<Site['futures']>): readonly string[] =>
+    missing({ futures, records: [waiting('web1', 1, [allOf(...Object.keys(futures))])] }).map(
+      ({ explanation, isStalled }) => `${isStalled ? 'stalled: ' : ''}${explanation.split(';')[0]}`,
+    );
+
+  test.each([
+    ['is no reader', sealedFor('web2'), 'web2'],
+    ['has a new key', sealedFor('web1'), 'web1'],
+    ['is not known to be a reader', { ...resolved, contentType: sealedContentType }, 'other readers'],
+  ])('is stalled if the waiter %s', (_, future, readers) => {
+    expect(explained({ [key]: future, [plain]: resolved })).toEqual([
+      `stalled: ${key} is sealed for ${readers}`,
+    ]);
+  });
+
+  test('does not blame a value that names the waiter, while something else explains the wait', () => {
+    expect(explained({ [key]: sealedFor('web1'), [other]: sealedFor('web2') })).toEqual([
+      `stalled: ${other} is sealed for web2`,
+    ]);
+    expect(explained({ [key]: sealedFor('web1'), [other]: undefined })).toEqual([
+      `stalled: ${other} has not been declared`,
+    ]);
+    expect(explained({ [plain]: resolved })).toEqual([]);
+  });
 });

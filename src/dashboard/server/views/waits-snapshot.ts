@@ -7,6 +7,7 @@
 import {
   queueFor,
   missingKeys,
+  withEffectiveWaits,
   principalDisplayName,
   diagnoseKey,
   diagnosisText,
@@ -46,11 +47,10 @@ export interface WaitsSnapshot {
 const allKeysPattern = parsePattern('**');
 
 /** Finds all waiters, and builds the graph of who waits for whom. */
-const waitersAndGraph = ({
-  awaits,
-  records,
-  states: awaitedFutures,
-}: Facts['waits']): {
+const waitersAndGraph = (
+  { awaits, records, states: awaitedFutures }: Facts['waits'],
+  known: Pick<WaitContext, 'futureOf' | 'nodes'>,
+): {
   readonly waiters: ReturnType<typeof waitersFor>['waiters'];
   readonly graph: WaitGraph;
 } => {
@@ -63,7 +63,8 @@ const waitersAndGraph = ({
   });
   const graph = new WaitGraph();
   // The graph consists of waiting records, so each await without one is represented by a synthetic record.
-  for (const record of [...waitingRecords, ...syntheticRecords]) graph.setRecord(record);
+  for (const record of [...waitingRecords, ...syntheticRecords])
+    graph.setRecord(withEffectiveWaits(record, known));
   for (const [key, future] of awaitedFutures) graph.setFuture(key, future?.revision ?? 0, future);
   return { waiters, graph };
 };
@@ -94,11 +95,14 @@ export const waitsSnapshot = (
   { runs }: PlansSnapshot,
 ): WaitsSnapshot => {
   const { states: awaitedFutures, similarKeys: similarKeyByKey, futuresByPattern } = waits;
-  const { waiters, graph } = waitersAndGraph(waits);
-  const context: WaitContext = {
-    graph,
+  const known: Pick<WaitContext, 'futureOf' | 'nodes'> = {
     futureOf: (key) => awaitedFutures.get(key),
     nodes: { stateOf: (node) => byName.get(node), planFor: planForNodes(runs), nowMs },
+  };
+  const { waiters, graph } = waitersAndGraph(waits, known);
+  const context: WaitContext = {
+    ...known,
+    graph,
     // An undeclared key may be a typo of a similar key. The map has '' if no similar key exists.
     nearestTo: (key) => similarKeyByKey.get(key) || undefined,
     queueOfTurn: (turn) => queueFor(turn, futuresByPattern.get(turnSubkeysPattern(turn)) ?? []),

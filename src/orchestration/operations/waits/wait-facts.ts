@@ -11,7 +11,7 @@ import {
   turnSubkeysPattern,
   waitingRecordsPattern,
 } from '../../../protocol/waiting/index.ts';
-import { queueFor, nearestKey, WaitGraph } from '../../waits/index.ts';
+import { queueFor, nearestKey, WaitGraph, withEffectiveWaits } from '../../waits/index.ts';
 import type {
   WaitContext,
   KnownNodes,
@@ -79,10 +79,13 @@ export const allWaits = async (
 export const keysOfAwait = ({ pattern, alternatives }: OpenAwait): readonly string[] =>
   pattern === undefined ? alternatives.flatMap(({ keys }) => keys) : [pattern];
 
+const awaitedKeysOf = ({ record }: StoredRecord): readonly string[] =>
+  record.waits.flatMap((wait) => (wait.kind === 'sets' ? wait.sets.flat() : []));
+
 /** All keys that a waiting record names: those that its client awaits, and those that it has yet to publish (`owes`). */
-export const keysOfRecord = ({ record }: StoredRecord): readonly string[] => [
-  ...record.waits.flatMap((wait) => (wait.kind === 'sets' ? wait.sets.flat() : [])),
-  ...record.owes.map(({ key }) => key),
+export const keysOfRecord = (stored: StoredRecord): readonly string[] => [
+  ...awaitedKeysOf(stored),
+  ...stored.record.owes.map(({ key }) => key),
 ];
 
 /** One pattern for each segment of the key, with `*` in place of that segment, starting from the last. */
@@ -161,14 +164,18 @@ export const readDiagnosisContext = async (
   );
   const distinctKeys = [...new Set(keys)];
 
+  const awaitedKeys = new Set([...keys, ...records.flatMap(awaitedKeysOf)]);
+
   // Fetch sealed values in full: the diagnosis says who can decrypt them, and that list is part of the value.
-  const sealedKeys = distinctKeys.filter((key) => futures.get(key)?.contentType === sealedContentType);
+  const sealedKeys = [...awaitedKeys].filter((key) => futures.get(key)?.contentType === sealedContentType);
   const sealedFutures = new Map<string, Future | undefined>();
   await inParallel(sealedKeys, async (key) => {
     sealedFutures.set(key, await ifAllowed(client.get(key, { timeoutMs })));
   });
 
-  const graph = waitGraphOf([...records, ...syntheticRecords], futures);
+  const futureOf = (key: string): Future | undefined => sealedFutures.get(key) ?? futures.get(key);
+  const effectiveRecords = records.map((stored) => withEffectiveWaits(stored, { futureOf, nodes }));
+  const graph = waitGraphOf([...effectiveRecords, ...syntheticRecords], futures);
 
   // An absent key may be a typo.
   const absentKeys = distinctKeys.filter((key) => futures.has(key) && futures.get(key) === undefined);
@@ -185,7 +192,7 @@ export const readDiagnosisContext = async (
   return {
     context: {
       graph,
-      futureOf: (key) => sealedFutures.get(key) ?? futures.get(key),
+      futureOf,
       nodes,
       nearestTo: (key) => similarKeys.get(key),
       queueOfTurn: (turn) => queues.get(turn) ?? [],
