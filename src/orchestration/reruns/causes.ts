@@ -4,6 +4,7 @@
  * All consumers of an input share its causes, and each gets only the newest ones, so the work grows with consumers plus producers rather
  * than with their product.
  */
+import { parseNodeKey } from '../../protocol/keys/index.ts';
 import { absentDigest, firstLabelOf, labelOf, presentDigest, producerOf, sourcesOf } from './compare.ts';
 import { digestAfterReplacing, digestOf } from './digests.ts';
 import type { NodeState } from './node-state.ts';
@@ -48,6 +49,12 @@ const causesMax = 20;
 
 const isKeySource = (source: Source | KeySource): source is KeySource => 'state' in source;
 
+/** A node's relay publishes its certificate. The node's Puppet run has no part in that, and may be waiting for a value to be sealed for it. */
+const isCertificate = (source: Source | KeySource): boolean =>
+  isKeySource(source) && parseNodeKey(source.name)?.kind === 'certificate';
+
+const hasProducer = (source: Source | KeySource): boolean => source.name !== '' && !isCertificate(source);
+
 const keyChanges = {
   pending: 'is being replaced',
   rejected: 'was rejected',
@@ -80,7 +87,9 @@ const changeName = (site: RerunSite, input: Cause['input'], source: Source | Key
   if (!isKeySource(source))
     return source.name === '' ? `rows ${kindOfInput(site, input)}` : `node ${source.name}`;
   const isFromPuppetNode =
-    source.state !== 'deleted' && (site.nodes.get(source.producer)?.runs.length ?? 0) > 0;
+    source.state !== 'deleted' &&
+    !isCertificate(source) &&
+    (site.nodes.get(source.producer)?.runs.length ?? 0) > 0;
   return isFromPuppetNode ? `node ${source.producer}` : `write ${source.revision}`;
 };
 
@@ -89,7 +98,7 @@ export const causeFrom = (site: RerunSite, input: Cause['input'], source: Source
   return {
     input,
     source,
-    producers: source.name === '' ? [] : [producerOf(source)],
+    producers: hasProducer(source) ? [producerOf(source)] : [],
     change: digestOf(change),
     part: digestOf(`${change} ${kindOfInput(site, input)}`),
     isPending: isKeySource(source) && source.state === 'pending',
@@ -208,7 +217,7 @@ const wholeInputCause = (
   return {
     input,
     source: undefined,
-    producers: newest.filter(({ name }) => name !== '').map(producerOf),
+    producers: newest.filter(hasProducer).map(producerOf),
     change,
     part: change + 1,
     isPending: false,

@@ -41,6 +41,17 @@ describe('inputs', () => {
     },
   );
 
+  test.each(['nodes/web2/relay/certificate', 'nodes/*/relay/certificate'])(
+    "a publisher that has read %s is rerun during its new reader's Puppet run",
+    (input) => {
+      const site = balanced({}, { reads: [input] });
+      site.add('web2', { runSeconds: 600 });
+      site.put('nodes/web2/relay/certificate', {}, 'web2');
+      site.pass(30);
+      expect(site.reruns).toEqual(['lb: web2 published nodes/web2/relay/certificate']);
+    },
+  );
+
   test('a key that the node may not read is not followed', () => {
     const site = balanced({}, { reads: ['hidden/key'] });
     site.put('hidden/key', {});
