@@ -398,16 +398,19 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
   });
 
   test('the output of a command becomes a secret when the manifest says so, without running it again', async () => {
-    await admin.resolve('nodes/a/out/token', secret);
-    const manifest =
-      "futurestore_value { 'nodes/a/out/token': command => '/bin/echo another', sensitive => true }";
+    const printed = agents.path('a', 'work', 'printed');
+    const publisher = (name: string, sensitive: boolean): string =>
+      `futurestore_value { 'nodes/a/out/${name}': command => '/bin/cat ${printed}', sensitive => ${sensitive} }`;
+    writeFileSync(printed, secret);
+    await agents.apply('a', `${publisher('token', false)} ${publisher('rotated', false)}`).ended;
+    writeFileSync(printed, 'another');
+    const manifest = publisher('token', true);
     const { code, output } = await agents.apply('a', manifest).ended;
     const token = await admin.get('nodes/a/out/token');
     expect([code, token?.sensitive, token && textOf(token)], output).toEqual([2, true, secret]);
     expect((await agents.apply('a', manifest).ended).code).toBe(0);
     // A notification in the same run is not lost.
-    await admin.resolve('nodes/a/out/rotated', secret);
-    await agents.apply('a', `notify { 'rotate': } ~> ${manifest.replace('token', 'rotated')}`).ended;
+    await agents.apply('a', `notify { 'rotate': } ~> ${publisher('rotated', true)}`).ended;
     const rotated = await admin.get('nodes/a/out/rotated');
     expect([rotated?.sensitive, rotated && textOf(rotated)]).toEqual([true, 'another']);
   });

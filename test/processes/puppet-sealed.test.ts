@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { sealedContentType } from '../../src/protocol/index.ts';
 import type { Client } from '../../src/client/index.ts';
-import { ProcessCluster, eventually } from '../support/process-cluster.ts';
+import { ProcessCluster, eventually, run } from '../support/process-cluster.ts';
 import { PuppetAgents, puppetVersion } from '../support/puppet-agents.ts';
 
 const policy = `
@@ -14,10 +14,11 @@ policies:
     - allow: [get, await, list, subscribe]
       on: ['nodes/\${node}/**', 'nodes/*/out/**', 'nodes/*/relay/certificate']
     - allow: [declare, resolve, reject, touch, delete]
-      on: ['nodes/\${node}/out/**', 'nodes/\${node}/run', 'nodes/\${node}/relay/certificate']
+      on: ['nodes/\${node}/out/**', 'nodes/\${node}/run', 'nodes/\${node}/waiting/**', 'nodes/\${node}/relay/certificate']
   admin:
     - allow: ['*']
       on: '**'
+    - allow: [cluster.status]
 bindings:
   - { realm: agents, policies: [agent] }
   - { realm: agents, principal: admin, policies: [admin] }
@@ -109,12 +110,64 @@ describe.skipIf(!puppetVersion)('sealed values of the Puppet module', () => {
     expect(readFileSync(runs, 'utf8')).toBe('x\n');
   });
 
-  test('for a node without a certificate are not published, and the message says why', async () => {
+  test('keep their expiry when the output of a command is sealed for another reader', async () => {
+    const key = 'nodes/db1/out/expiring';
+    const producer = (readers: string): string =>
+      `futurestore_value { '${key}': command => '/bin/date +%N', ttl => '1h', sealed_for => ${readers} }`;
+    expect(await apply('db1', producer("'web1'"))).toMatchObject({ code: 2 });
+    await admin.touch(key, 600_000);
+    expect(await apply('db1', producer("['web1', 'web2']"))).toMatchObject({ code: 2 });
+    const { generation, changedAtMs = 0, expiresAtMs = Infinity } = (await admin.get(key)) ?? {};
+    expect([generation, expiresAtMs - changedAtMs < 1_800_000]).toEqual([2, true]);
+  });
+
+  test('wait for a reader that has no relay yet, while other work continues', async () => {
+    const key = 'nodes/db1/out/early';
+    const manifest = `futurestore_value { '${key}': command => '/bin/echo first', sealed_for => ['web1', 'web3'] }
+      notify { 'unrelated': }`;
+    const preview = await apply('db1', manifest, '--noop');
+    expect(preview.code, preview.output).toBe(0);
+    const producer = agents.apply('db1', manifest);
+    await eventually('the publisher waits', async () => {
+      const { stdout } = await run(['waits', '--profile', cluster.path('admin.yaml')]);
+      return /nodes\/web3\/relay\/certificate has not been declared.*\n +db1 has waited/.test(stdout);
+    });
+    await eventually('the other resource is applied', async () => producer.output().includes('unrelated'));
+    expect(await admin.get(key)).toMatchObject({ state: 'pending' });
+    await agents.add('web3');
+    const [published, read] = await Promise.all([producer.ended, apply('web3', reading('web3', key))]);
+    expect([published.code, read.code], published.output + read.output).toEqual([2, 2]);
+    expect(readFileSync(work('web3'), 'utf8')).toBe('first');
+  });
+
+  test('are rejected if their readers do not come in time, or at once if a certificate is invalid', async () => {
+    await agents.add('hasty', 'timeout: 1s\n');
+    await admin.resolve('nodes/forged/relay/certificate', readFileSync(cluster.path('agents', 'web1.pem')));
     const { code, output } = await apply(
-      'db1',
-      "futurestore_value { 'nodes/db1/out/none': value => 'x', sealed_for => 'web9' }",
+      'hasty',
+      `futurestore_value {
+         default: value => 'x';
+         'nodes/hasty/out/name': sealed_for => 'web9';
+         'nodes/hasty/out/term': sealed_for => ['web1', 'role=web'];
+         'nodes/hasty/out/forged': sealed_for => 'forged';
+       }`,
     );
-    expect(code).toBe(4);
-    expect(output).toContain('the certificate of web9 is not in the store');
+    expect(code, output).toBe(4);
+    expect(output).toMatch(
+      /waited 1 ?s for the readers of \S+name .*the certificate of web9 is not in the store/,
+    );
+    expect(output).toMatch(
+      /waited 1 ?s for the readers of \S+term .*no certificate in the store matches role=web/,
+    );
+    expect(output).toContain('failed: nothing was sealed: the certificate of forged is for web1');
+    expect(await admin.get('nodes/hasty/out/name')).toMatchObject({ rejection: { code: 'PRODUCER_FAILED' } });
+  });
+
+  test('that are unchanged do not wait for their readers during an outage', async () => {
+    const manifest = "futurestore_value { 'nodes/db1/out/steady': value => 'x', sealed_for => 'web1' }";
+    expect(await apply('db1', manifest)).toMatchObject({ code: 2 });
+    await cluster.kill(1);
+    await agents.connected('db1', false);
+    expect(await apply('db1', manifest)).toMatchObject({ code: 0 });
   });
 });

@@ -2,11 +2,12 @@
 
 require 'puppet/parameter/boolean'
 require_relative '../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Futurestore::Hooks)
+require_relative '../../puppet_x/futurestore/readers_need' unless defined?(PuppetX::Futurestore::ReadersNeed)
 
 Puppet::Type.newtype(:futurestore_value) do
   @doc = <<~DOC
     Publishes the value of a future. Use `require`, `->` or `notify` to control when. The future is declared when the Puppet run
-    starts, with this node as its producer, and rejected if the resource fails.
+    starts, with this node as its producer, and rejected if the resource fails, unless it has a value already.
 
         futurestore_value { "nodes/${trusted['certname']}/out/port":
           value   => 5432,
@@ -14,14 +15,15 @@ Puppet::Type.newtype(:futurestore_value) do
         }
 
     Set exactly one of `value`, `source` and `command`. If the future already has the same value, nothing changes; otherwise the
-    value is replaced. `ensure => rejected` notifies waiting nodes that no value will come, and why.
+    value is replaced. `ensure => rejected` notifies waiting nodes that no value will come, and why. `ensure => absent` deletes the key.
   DOC
 
   newproperty(:ensure) do
-    desc 'Whether the future has a value (`resolved`) or is `rejected`, with `code` and `reason`.'
+    desc 'Whether the future has a value (`resolved`), is `rejected`, with `code` and `reason`, or is deleted (`absent`).'
 
     newvalue(:resolved) { provider.publish }
     newvalue(:rejected) { provider.reject }
+    newvalue(:absent) { provider.remove }
     defaultto :resolved
 
     def retrieve
@@ -64,7 +66,8 @@ Puppet::Type.newtype(:futurestore_value) do
   newparam(:command) do
     desc 'A command whose standard output, without the final newline, is the value: a string for `/bin/sh -c`, or an array ' \
          '(the program and its arguments). It runs only while the future has no value (or it has expired or was rejected), and ' \
-         'again when the resource is notified or its `command`, `user`, `content_type` or `ttl` changes. Empty output is an error.'
+         'again when the resource is notified or its `command`, `user`, `content_type` or `ttl` changes. Empty output is an error. ' \
+         'It also runs if this machine has no record of publishing the stored value, and the resource fails if the two differ.'
 
     validate do |value|
       texts = value.is_a?(Array) ? value : [value]
@@ -114,7 +117,8 @@ Puppet::Type.newtype(:futurestore_value) do
 
   newparam(:sealed_for) do
     desc "The only nodes that can read the value: certnames, or terms such as `role=web`, which match certificate " \
-         'extensions. A Puppet run seals the value again if the readers have changed. A sealed value is always a secret.'
+         'extensions. The resource waits for each named node, and for one node of each term. A Puppet run seals the value again if ' \
+         'the readers have changed. A sealed value is always a secret.'
 
     validate do |value|
       names = Array(value)
@@ -140,6 +144,9 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   validate do
+    # A manifest can switch `ensure` and keep the other attributes.
+    next if self[:ensure] == :absent
+
     given = %i[value source command].reject { |name| self[name].nil? }
     if self[:ensure] == :rejected
       raise ArgumentError, "ensure => rejected requires a reason for rejecting #{self[:key]}" if self[:reason].to_s.empty?
@@ -159,6 +166,11 @@ Puppet::Type.newtype(:futurestore_value) do
   # The node's first run brings the relay, too.
   autorequire(:service) { PuppetX::Futurestore::Run::RELAY_SERVICE }
 
+  def finish
+    extend(PuppetX::Futurestore::ReadersNeed::Publisher) if self[:sealed_for] && self[:ensure] == :resolved
+    super
+  end
+
   # A notification runs the command again.
   def refresh
     provider.publish_again if self[:command] && self[:ensure] == :resolved
@@ -169,6 +181,11 @@ Puppet::Type.newtype(:futurestore_value) do
   def revealed_value
     data, secret = PuppetX::Futurestore::Values.revealed(PuppetX::Futurestore::Deferreds.resolved(self[:value]))
     [data, secret || secret?]
+  end
+
+  # The node itself reads what a command has printed. So it can seal that for readers that come later, without running it again.
+  def readers
+    self[:command] ? self[:sealed_for] | [Puppet[:certname]] : self[:sealed_for]
   end
 
   def secret?

@@ -3,6 +3,7 @@
 require_relative 'durations'
 require_relative 'late_resource'
 require_relative 'messages'
+require_relative 'readers_need'
 require_relative 'relay'
 
 module PuppetX
@@ -25,7 +26,7 @@ module PuppetX
       def declare
         resources = @transaction.catalog.resources.select { |one| concerned?(one) && !one.noop? && !left_out?(one) }
         publishers = resources.select { |one| publisher?(one) && one[:ensure] == :resolved && !LateResource.of(one)&.unnamed? }
-        awaited = resources.flat_map { |one| @run.preparation.needs_of(one) }.grep(Need).flat_map(&:keys).uniq
+        awaited = resources.flat_map { |one| @run.preparation.needs_of(one) }.grep(Need).grep_v(ReadersNeed).flat_map(&:keys).uniq
         say('awaits', awaited)
         say('publishes', publishers.map { |one| one[:key] })
         publishers.each { |one| promise(one[:key], one) }
@@ -198,14 +199,15 @@ module PuppetX
       end
 
       # Queued writes may have reached the servers by now. Nobody else would hear that one was refused. The output of a command is
-      # refused if there was a value all the time, which is right.
+      # refused if there was a value all the time, which is right. So is the deletion of a key that was absent.
       def report_queued
         @queued.each do |id, resource|
           answer = relay.queued(id)
-          next if answer['state'] != 'failed' || answer.dig('error', 'code') == 'ALREADY_SETTLED'
+          next if answer['state'] != 'failed' || %w[ALREADY_SETTLED NOT_FOUND].include?(answer.dig('error', 'code'))
 
           expired = answer.dig('error', 'code') == 'TIMED_OUT'
-          resource.err("#{expired ? 'the relay dropped' : 'the servers refused'} the queued value: #{answer.dig('error', 'message')}")
+          what = resource[:ensure] == :absent ? 'deletion' : 'value'
+          resource.err("#{expired ? 'the relay dropped' : 'the servers refused'} the queued #{what}: #{answer.dig('error', 'message')}")
         end
       rescue Failure => e
         Puppet.debug { "Futurestore: queue: #{e.message}" }

@@ -144,7 +144,8 @@ function* keysPublishedBy({ type, title, parameters }: CatalogResource): Generat
     const [declaredKey] = call.arguments;
     if (call.name === 'futurestore::declare' && isText(declaredKey)) yield declaredKey;
   }
-  if (type === 'Futurestore_value' && parameters.get('ensure') !== 'rejected') {
+  const ensure = parameters.get('ensure');
+  if (type === 'Futurestore_value' && ensure !== 'rejected' && ensure !== 'absent') {
     const key = parameters.get('key') ?? title;
     if (isText(key)) yield key;
   }

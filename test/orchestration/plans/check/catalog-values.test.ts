@@ -101,3 +101,7 @@ test('other files are refused', () => {
     problem: expect.stringContaining('not a catalog') as string,
   });
 });
+
+test.each(['rejected', 'absent'])('a value with ensure => %s is not published', (ensure) => {
+  expect(valuesOf([{ type: 'Futurestore_value', title: 'b/x', parameters: { ensure } }]).owes).toEqual([]);
+});
