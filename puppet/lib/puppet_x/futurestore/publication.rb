@@ -42,7 +42,8 @@ module PuppetX
 
       # @param record [Hash] replaces the earlier one
       def save(record)
-        self.fields = @resource[:command] && @resource[:ensure] == :resolved ? record.merge(fields.slice('outputs', 'generation')) : record
+        from_command = @resource[:command] && @resource[:ensure] == :resolved
+        self.fields = from_command ? record.merge(fields.slice('outputs', 'generation')) : record
       end
 
       # The servers have this output of the command.
