@@ -146,7 +146,7 @@ describe.skipIf(!puppetVersion)('sealed values of the Puppet module', () => {
     const { code, output } = await apply(
       'hasty',
       `futurestore_value {
-         default: value => 'x';
+         default: value => 'x', publish_first => true;
          'nodes/hasty/out/name': sealed_for => 'web9';
          'nodes/hasty/out/term': sealed_for => ['web1', 'role=web'];
          'nodes/hasty/out/forged': sealed_for => 'forged';
