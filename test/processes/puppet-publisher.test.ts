@@ -13,7 +13,8 @@ describe.skipIf(!puppetVersion)(`publishers of Puppet ${puppetVersion}`, () => {
   beforeAll(async () => {
     cluster = await ProcessCluster.start({ servers: 1 });
     agents = new PuppetAgents(cluster);
-    await agents.add('db');
+    // No publisher is skipped because an earlier one has failed.
+    await agents.add('db', 'publish_first: true\n');
     admin = await cluster.connect();
   });
   afterAll(async () => {
