@@ -8,17 +8,17 @@ Exec { path => $facts['path'], provider => shell }
 
 file { "${dir}/database.py": ensure => file, source => "${facts['example_source']}/database.py" }
 
+exec { 'make the password':
+  command => "umask 077; openssl rand -hex 12 > ${dir}/password",
+  creates => "${dir}/password",
+}
+
 file { "${dir}/allowed":
   ensure  => file,
   content => Deferred('inline_epp', [
     '<% $addresses.each |$one| { %><%= $one %><%= "\n" %><% } %>',
     { 'addresses' => Deferred('futurestore::await', [$clients.map |$client| { "nodes/${client}/out/web/address" }]) },
   ]),
-}
-
-exec { 'make the password':
-  command => "umask 077; openssl rand -hex 12 > ${dir}/password",
-  creates => "${dir}/password",
 }
 
 exec { 'start the database':
@@ -29,8 +29,8 @@ exec { 'start the database':
 
 # The address is known before the database starts, so the web servers can write their configuration early.
 futurestore_value {
-  "nodes/${node}/out/database/host": value => '127.0.0.1';
-  "nodes/${node}/out/database/port": value => $port;
+  "nodes/${node}/out/database/host": value => '127.0.0.1', publish_first => true;
+  "nodes/${node}/out/database/port": value => $port, publish_first => true;
   "nodes/${node}/out/database/password":
     command => "cat ${dir}/password", sensitive => true, require => Exec['make the password'];
 }

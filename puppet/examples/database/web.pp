@@ -33,5 +33,5 @@ exec { 'start the web server':
   require => Exec['fill the page from the database'],
 }
 
-# Last in the manifest but applied first, because it depends on no other node. The database therefore does not wait long for it.
-futurestore_value { "nodes/${node}/out/web/address": value => $facts['example_address'] }
+# The database needs this address before it can start, so it must not stay behind the waits for the database.
+futurestore_value { "nodes/${node}/out/web/address": value => $facts['example_address'], publish_first => true }

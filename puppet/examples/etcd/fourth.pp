@@ -13,4 +13,5 @@ file { "${dir}/members": ensure => file, content => Deferred('futurestore::await
   unless  => "kill -0 $(cat ${dir}/etcd.pid)",
 }
 
-futurestore_value { "nodes/${node}/out/etcd/peer-url": value => $peer_url }
+# The first member needs this URL for its `member add`, so it must not stay behind the wait.
+futurestore_value { "nodes/${node}/out/etcd/peer-url": value => $peer_url, publish_first => true }

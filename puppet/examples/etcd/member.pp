@@ -23,7 +23,8 @@ file { "${dir}/members":
   unless  => "kill -0 $(cat ${dir}/etcd.pid)",
 }
 
-futurestore_value { "nodes/${node}/out/etcd/peer-url": value => $peer_url }
+# Every member needs this URL to start, so it must not stay behind the wait.
+futurestore_value { "nodes/${node}/out/etcd/peer-url": value => $peer_url, publish_first => true }
 
 # The first member adds the fourth. etcd refuses that for a few seconds after it starts, so the command retries.
 if $node == $members[0] {

@@ -15,9 +15,10 @@ class shop::application {
     'password': setting => 'password', value => Sensitive(Deferred('futurestore::await', ['nodes/db1/out/password']));
   }
   ~> service { 'shop': ensure => running }
-  ~> exec { 'wait until the shop answers':
-    command     => '/usr/bin/curl -sSf --retry 30 --retry-delay 1 --retry-all-errors http://127.0.0.1:8080/',
-    refreshonly => true,
+  # Every Puppet run checks, so that a shop that failed in the previous run is not announced by this one.
+  -> exec { 'wait until the shop answers':
+    command => '/usr/bin/curl -sSf --retry 30 --retry-delay 1 --retry-all-errors http://127.0.0.1:8080/',
+    unless  => '/usr/bin/curl -sSf http://127.0.0.1:8080/',
   }
   -> futurestore_value { "${out}/serving": value => $facts['networking']['ip'] }
 }

@@ -11,8 +11,9 @@ module PuppetX
       def traverse(options = {})
         return super unless (run = Run.of_graph(self))
 
-        run.waiting.refuse_own_deadlocks
         run.turns.order(self)
+        run.manifest_order.hold_behind(vertices.select { |one| run.preparation.needs_of(one).any? }) if run.awaits?
+        run.waiting.refuse_own_deadlocks
         PublishFirst.prioritize(run, self)
         return super unless run.futures?
 
@@ -31,21 +32,24 @@ module PuppetX
 
       def next_resource
         run = Run.of_graph(self)
-        return super unless run&.awaits?
+        run&.awaits? ? run.order.next_resource { super() } : super
+      end
 
-        ready = []
-        while (resource = super)
-          free = run.free?(resource)
-          return resource if free && ready.empty?
+      # Puppet takes a resource with a new prerequisite out of its queue.
+      def add_relationship(_earlier, later, *)
+        Run.of_graph(self)&.order&.withdraw(later)
+        super
+      end
 
-          ready << resource
-          break if free
-        end
-        return if ready.empty?
+      # Adds a relationship, also while the graph is traversed.
+      def futurestore_link(earlier, later, label = nil)
+        add_relationship(earlier, later, label)
+        # Puppet then counts the unfinished prerequisites again.
+        blockers.delete(later)
+      end
 
-        chosen = run.next_of(ready)
-        enqueue(*ready.reject { |one| one.equal?(chosen) })
-        chosen
+      def futurestore_add_beside(resource, added)
+        add_vertex(added, @prioritizer.generate_priority_contained_in(resource, added))
       end
 
       # Gives the resources priority over all others, and keeps their order. Puppet's own priorities start at [1]; these are [0, n].
@@ -63,12 +67,15 @@ module PuppetX
       # @param direction [Symbol] out: all that comes after one of the resources; in: all that comes before one
       # @return [Set<Puppet::Type>]
       def futurestore_reach(resources, direction)
-        found = Set.new
-        coming = resources.to_a.dup
-        while (one = coming.pop)
-          adjacent(one, direction: direction).each { |other| coming << other if found.add?(other) }
-        end
-        found
+        Set.new.tap { |found| futurestore_extend(found, resources.flat_map { |one| adjacent(one, direction: direction) }, direction) }
+      end
+
+      # Adds the resources and all that they reach to a set. The search stops at what the set already has.
+      # @return [Array<Puppet::Type>] what it has added
+      def futurestore_extend(found, resources, direction)
+        added = resources.select { |one| found.add?(one) }
+        # The iteration includes what it appends.
+        added.each { |one| added.concat(adjacent(one, direction: direction).select { |other| found.add?(other) }) }
       end
     end
   end

@@ -111,6 +111,11 @@ module PuppetX
         probes.any? ? probes : checks.select { |one| @graph.vertex?(one) }
       end
 
+      # @return [Array<Puppet::Type>] the resource in `until`, and all that it contains
+      def checks
+        @checks ||= @resource.check ? [@resource.check, *@resource.catalog.downstream_from_vertex(@resource.check).keys] : []
+      end
+
       private
 
       def early_check
@@ -168,11 +173,6 @@ module PuppetX
 
       def bounds(one)
         @graph.vertex?(one) ? [one, one] : [mark("admissible_#{one.ref}"), mark("completed_#{one.ref}")]
-      end
-
-      # @return [Array<Puppet::Type>] the resource in `until`, and all that it contains
-      def checks
-        @checks ||= @resource.check ? [@resource.check, *@resource.catalog.downstream_from_vertex(@resource.check).keys] : []
       end
 
       # @yieldreturn [Boolean] whether the resource passes a notification on

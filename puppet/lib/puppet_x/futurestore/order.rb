@@ -6,6 +6,7 @@ require_relative 'need'
 module PuppetX
   module Futurestore
     # Chooses the next resource to apply: the first ready resource whose futures all have values. If there is none, it waits.
+    # A resource that lacks a value is parked outside Puppet's queue until it can continue, so that no choice has to go through all of them.
     class Order
       NONE = [].freeze
       # While there is something else to do, the relay is asked at most this often.
@@ -27,32 +28,33 @@ module PuppetX
         @needs = {}.compare_by_identity
         @suitable = {}.compare_by_identity
         @checked = Set.new.compare_by_identity
+        @parked = Set.new.compare_by_identity
+        # What the present choice has taken from the queue: parked without a look yet, and without a usable provider.
+        @unchecked = []
+        @unsuitable = []
         @next_look_ms = 0
       end
 
-      # Whether the resource can be applied without looking at any future.
-      def free?(resource)
-        suitable?(resource) && needs(resource).empty?
-      end
-
-      # Whether the resource needs a future or a turn. Its turns are known only once it is ready.
-      def waits?(resource)
-        return @needs[resource].any? if @needs.key?(resource)
-
-        @run.preparation.needs_of(resource).any? && !resource.noop? && !@run.transaction.futurestore_left_out?(resource)
-      end
-
-      # @param ready [Array<Puppet::Type>] in the catalog's order; only the last one may be free
-      # @return [Puppet::Type]
-      def next_of(ready)
-        chosen = choose(ready)
-        @run.waiting.withdraw
-        chosen
+      # @yieldreturn [Puppet::Type, nil] the first resource of Puppet's queue, which loses it
+      # @return [Puppet::Type, nil]
+      def next_resource(&take)
+        choose(take).tap { @run.waiting.withdraw }
       rescue Failure => e
         raise unless e.code == 'CONFIGURATION_INVALID'
 
         # A resource that needs the settings reports them when it is applied.
-        ready.find { |resource| suitable?(resource) } || ready.first
+        release(@parked.to_a)
+        take.call
+      ensure
+        graph.enqueue(*@unsuitable)
+        @unsuitable = []
+        @unchecked = []
+      end
+
+      # The resource is no longer ready.
+      def withdraw(resource)
+        @parked.delete(resource)
+        @unsuitable.delete(resource)
       end
 
       # The resource's needs have changed.
@@ -60,6 +62,7 @@ module PuppetX
         @needs.delete(resource)
         @checked.delete(resource)
         @suitable.delete(LateResource.of(resource))
+        release([resource]) if @parked.include?(resource)
       end
 
       # Whether the resource would get its values, or fail, without waiting.
@@ -72,23 +75,97 @@ module PuppetX
 
       private
 
-      def choose(ready)
+      def choose(take)
+        look_again if Durations.now_ms >= @next_look_ms
         loop do
-          return stopped(ready.first) if Puppet::Application.stop_requested?
+          return stopped(take) if Puppet::Application.stop_requested?
 
-          # Puppet itself takes up a resource without a usable provider again only when nothing else is ready, which never
-          # happens while resources wait. So the provider is looked at here each time: the run may have installed it.
-          waiting = ready.select { |resource| suitable?(resource) && needs(resource).any? }
-          free = ready.find { |resource| free?(resource) }
-          check(waiting, idle: free.nil?) if waiting.any?
-          chosen = waiting.find { |resource| goes_on?(resource) && fetched?(resource) } || free
-          return chosen if chosen
-          return ready.first if waiting.empty?
-          late = overdue(waiting)
-          return late if late && open_needs([late]).any?(&:hopeless?)
-
-          wait_for(waiting) unless late
+          resource = take.call
+          if resource && !suitable?(resource)
+            # Puppet itself would give up on its provider as soon as the queue is empty, though a waiting resource may install it.
+            @unsuitable << resource
+          elsif resource && needs(resource).any? && !@checked.include?(resource)
+            park_unchecked(resource)
+          elsif @unchecked.any?
+            # A resource whose values are already there must not lose its place to long unrelated work.
+            graph.enqueue(resource) if resource
+            review_unchecked
+          elsif resource
+            return resource if continues?(resource)
+          elsif @parked.empty?
+            return @unsuitable.shift
+          elsif (late = idle)
+            return late
+          end
         end
+      end
+
+      # Neighbours share a request.
+      def park_unchecked(resource)
+        @parked << resource
+        @unchecked << resource
+        review_unchecked if @unchecked.size >= ALTERNATIVES_MAX
+      end
+
+      def review_unchecked
+        review(@unchecked.select { |one| @parked.include?(one) })
+        @unchecked = []
+      end
+
+      # Parks the resource unless it can be applied.
+      def continues?(resource)
+        return true if needs(resource).empty?
+
+        @parked << resource
+        goes_on?(resource) && fetched?(resource) && @parked.delete?(resource)
+      end
+
+      # Nothing else is left to do. Many waits can time out together, and then only the one that is about to fail is looked at again.
+      # @return [Puppet::Type, nil] a resource whose time is over
+      def idle
+        return if !@timing_out && look_again.any?
+
+        was_timing_out = @timing_out
+        @timing_out = @parked.find { |resource| overdue_need(resource) }
+        return time_out(@timing_out) if @timing_out
+        return if was_timing_out
+
+        wait_for(parked)
+        release_arrived(parked)
+        nil
+      end
+
+      # In the catalog's order.
+      def parked
+        @parked.sort_by { |resource| graph.resource_priority(resource) }
+      end
+
+      # Also makes what is known of the resources in Puppet's queue outdated.
+      # @return [Array<Puppet::Type>] those that can continue
+      def look_again
+        started_ms = Durations.now_ms
+        @checked.clear
+        review(parked).tap do
+          @next_look_ms = Durations.now_ms + ((Durations.now_ms - started_ms) * PAUSE_FACTOR).clamp(LOOK_MS, PAUSE_MAX_MS)
+        end
+      end
+
+      def review(resources)
+        look(resources) if resources.any?
+        release_arrived(resources)
+      end
+
+      def release_arrived(resources)
+        @checked.merge(resources)
+        release(resources.select { |resource| goes_on?(resource) })
+      end
+
+      def release(resources)
+        resources.each { |resource| graph.enqueue(resource) if @parked.delete?(resource) }
+      end
+
+      def graph
+        @run.transaction.relationship_graph
       end
 
       def relay
@@ -104,7 +181,9 @@ module PuppetX
         @needs[resource] ||= begin
           needs = @run.preparation.needs_of(resource)
           needs = NONE if needs.any? && left_out?(resource)
-          needs + @run.turns.needs_of(resource)
+          turns = @run.turns.needs_of(resource)
+          @run.manifest_order.hold_behind([resource], turn: true) if turns.any?
+          needs + turns
         end
       end
 
@@ -139,18 +218,6 @@ module PuppetX
         known(needs(resource)).select { |need| need.state == :met }.all? { |need| need.fetch(relay) }
       end
 
-      def check(waiting, idle:)
-        started_ms = Durations.now_ms
-        unchecked = waiting.select { |resource| @checked.add?(resource) }
-        if started_ms >= @next_look_ms || (idle && waiting.none? { |resource| goes_on?(resource) })
-          look(waiting)
-          @next_look_ms = Durations.now_ms + ((Durations.now_ms - started_ms) * PAUSE_FACTOR).clamp(LOOK_MS, PAUSE_MAX_MS)
-        elsif unchecked.any?
-          # A resource whose values are already there must not lose its place to long unrelated work.
-          look(unchecked)
-        end
-      end
-
       def open_needs(waiting)
         waiting.flat_map { |resource| known(needs(resource)) }.uniq
       end
@@ -164,19 +231,27 @@ module PuppetX
         nil
       end
 
-      def stopped(resource)
-        open_needs([resource]).each { |need| need.state = :stopped }
+      def stopped(take)
+        release(@parked.to_a)
+        resource = take.call || @unsuitable.shift
+        open_needs([resource]).each { |need| need.state = :stopped } if resource
         resource
       end
 
+      def overdue_need(resource)
+        open_needs([resource]).find { |need| need.state == :unmet && need.deadline_ms(relay.settings) <= Durations.now_ms }
+      end
+
       # A resource whose time is over gets its turn, in which it fails. With a default, it may still wait for others.
-      def overdue(waiting)
-        waiting.find do |resource|
-          over = open_needs([resource]).find { |need| need.state == :unmet && need.deadline_ms(relay.settings) <= Durations.now_ms }
-          over&.state = :timed_out
-          over&.fall_back(relay)
-          over
-        end
+      def time_out(resource)
+        return if review([resource]).any? || !(over = overdue_need(resource))
+
+        over.state = :timed_out
+        over.fall_back(relay)
+        return resource.tap { @parked.delete(resource) } if open_needs([resource]).any?(&:hopeless?)
+
+        release_arrived([resource])
+        nil
       end
 
       def wait_for(waiting)

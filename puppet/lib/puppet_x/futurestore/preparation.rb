@@ -149,6 +149,7 @@ module PuppetX
           unless holders(reader).include?(owner)
             @sources[reader] = [*@sources[reader], owner]
             Secrets.include_holder(owner)
+            @run.manifest_order.hold_behind([reader])
             wait_for(reader) unless owner.settled?(reader.noop?)
           end
           use(owner, reader.noop?)
@@ -176,6 +177,7 @@ module PuppetX
       end
 
       def follow(file)
+        @run.manifest_order.hold_behind([@resource])
         stop(:postponed) unless @relations.put_after(file, @resource)
         stop(:dropped) if @run.transaction.futurestore_blocked?(@resource)
       end

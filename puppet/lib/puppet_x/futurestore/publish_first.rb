@@ -7,7 +7,7 @@ module PuppetX
     # Implements `publish_first`. It changes only priorities, which choose among the ready resources, so all relationships still hold.
     module PublishFirst
       class << self
-        # Called before the first resource, after turns have added their edges.
+        # Called before the first resource, after turns and manifest order have added their edges.
         def prioritize(run, graph)
           publishers = graph.vertices.select { |one| one.type == :futurestore_value && enabled?(run, one) }
           return if publishers.empty?
@@ -16,14 +16,14 @@ module PuppetX
           graph.futurestore_move_to_front(with_prerequisites(publishers, graph, run.turns))
         end
 
-        private
-
         def enabled?(run, publisher)
           publisher[:publish_first].nil? ? run.relay.settings.publish_first? : publisher[:publish_first]
         rescue Failure
           # The publisher reports invalid settings when it is applied.
           false
         end
+
+        private
 
         # A turn moves as a whole, with its check. Otherwise the node would hold it during all the unrelated work.
         # @return [Set<Puppet::Type>]

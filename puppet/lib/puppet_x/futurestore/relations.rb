@@ -58,7 +58,7 @@ module PuppetX
         pending = graph.futurestore_pending?(last)
         return true if pending && graph.futurestore_reach([resource], :out).include?(last)
 
-        link(last, resource, label)
+        graph.futurestore_link(last, resource, label)
         @run.restarts.notify(earlier, resource) if label && !pending && @run.transaction.resource_status(earlier).changed?
         !pending
       end
@@ -76,16 +76,10 @@ module PuppetX
       def put_before(resource, later, label)
         first = graph.vertex?(later) ? later : marker(graph.vertices, "admissible_#{later.ref}")
         return if first.nil? || graph.edge?(resource, first) || (graph.futurestore_reach([resource], :in) << resource).include?(first)
-        return link(resource, first, label) if graph.futurestore_pending?(first)
+        return graph.futurestore_link(resource, first, label) if graph.futurestore_pending?(first)
 
         raise Failure.new("with its value, this resource must precede #{later.ref}, which was already applied: add " \
                           "#{label ? 'notify' : 'before'} => #{later.type.capitalize}['#{later.title}']", code: 'INVALID_ARGUMENT')
-      end
-
-      def link(earlier, later, label)
-        graph.add_relationship(earlier, later, label)
-        # Puppet then counts the unfinished prerequisites again.
-        graph.blockers.delete(later)
       end
 
       # A class, and a resource that has generated others, ends with a marker.

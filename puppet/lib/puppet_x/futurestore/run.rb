@@ -4,8 +4,8 @@ require 'securerandom'
 require_relative 'deferreds'
 require_relative 'earlier_rejections'
 require_relative 'lease'
+require_relative 'manifest_order'
 require_relative 'order'
-require_relative 'overtaking'
 require_relative 'preparation'
 require_relative 'promises'
 require_relative 'record'
@@ -99,7 +99,7 @@ module PuppetX
         end
       end
 
-      attr_reader :transaction, :preparation, :promises, :restarts, :turns, :waiting, :id
+      attr_reader :transaction, :order, :manifest_order, :preparation, :promises, :restarts, :turns, :waiting, :id
       # @return [Record] what others see of this run
       attr_reader :record
       # @return [Exception, nil] what ended the run early
@@ -112,7 +112,7 @@ module PuppetX
         @turns = Turns.new(self)
         @order = Order.new(self)
         @preparation = Preparation.new(self, @order)
-        @overtaking = Overtaking.new(transaction, @order)
+        @manifest_order = ManifestOrder.new(self)
         @waiting = Waiting.new(self)
         @id = self.class.new_id
         @record = Record.new(@id)
@@ -144,7 +144,6 @@ module PuppetX
       # A resource has been applied, has failed, or was skipped.
       def applied(resource)
         @turns.applied(resource)
-        @overtaking.applied(resource)
         return unless @coming.equal?(resource)
 
         @coming = nil
@@ -204,16 +203,6 @@ module PuppetX
       # Whether Puppet will skip the resource, as far as that is known before its turn.
       def skipped?(resource)
         @transaction.futurestore_skips?(resource)
-      end
-
-      def free?(resource)
-        @order.free?(resource)
-      end
-
-      # @param ready [Array<Puppet::Type>] in the catalog's order
-      # @return [Puppet::Type] the one to apply next
-      def next_of(ready)
-        @order.next_of(ready)
       end
 
       # Called before the run blocks, maybe for long.

@@ -111,6 +111,11 @@ module PuppetX
         @turns.keys.select { |guard| guard.covers?(resource) }
       end
 
+      # Whether the resource is part of a turn's check.
+      def check?(resource)
+        @turns.keys.any? { |guard| guard.checks.include?(resource) }
+      end
+
       # Whether a restart that an earlier run has left can be delivered. A failed one is repeated only while the node has its turn.
       def accepts?(resource, failed:)
         guards = around(resource)

@@ -5,6 +5,7 @@ require 'securerandom'
 require_relative 'deferreds'
 require_relative 'durations'
 require_relative 'errors'
+require_relative 'guard'
 
 module PuppetX
   module Futurestore
@@ -89,17 +90,17 @@ module PuppetX
 
       # @return [String, nil] a key without which the need can't be met, and which is published only after the resource
       def later_key(need, resource, owed)
-        return if need.is_a?(ManyNeed) || (need.keys & owed.keys).empty?
+        return if need.is_a?(ManyNeed) || need.keys.none? { |key| owed.key?(key) }
 
-        after = @run.transaction.relationship_graph.futurestore_reach([resource], :out) << resource
-        late = owed.select { |_, publisher| after.include?(publisher) }.keys
+        graph = @run.transaction.relationship_graph
+        late = need.keys.select { |key| owed.key?(key) && (graph.futurestore_reach([owed[key]], :in) << owed[key]).include?(resource) }
         found = need.alternatives.map { |keys| (keys & late).first }
         found.first if found.all?
       end
 
       def own_deadlock(resource, key, publisher)
         "this resource waits for #{key}, which #{publisher.ref}#{position(publisher)} publishes only after #{resource.ref}: " \
-          'publish it earlier, or do not wait for it here'
+          "#{@run.manifest_order.advice(publisher, [resource]) || 'publish it earlier, or do not wait for it here'}"
       end
 
       def position(resource)
@@ -145,12 +146,14 @@ module PuppetX
         (values + @run.turns.owed).map do |key, publisher, last|
           before = graph.futurestore_reach(last, :in).merge(last)
           after = waits.each_index.select { |index| before.include?(waits[index].first) }
-          { 'key' => key, 'after' => after, **place(publisher) }
+          # The deadlock may be reported to another node, so the advice travels with the publisher's name.
+          advice = @run.manifest_order.advice(publisher, after.map { |index| waits[index].first }) if after.any? && !Guard.turn?(publisher)
+          { 'key' => key, 'after' => after, **place(publisher, advice) }
         end
       end
 
-      def place(resource)
-        { 'what' => resource.ref, 'file' => resource.file, 'line' => resource.line }.compact
+      def place(resource, advice = nil)
+        { 'what' => advice ? "#{resource.ref} (#{advice})" : resource.ref, 'file' => resource.file, 'line' => resource.line }.compact
       end
     end
   end
