@@ -306,9 +306,9 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
   test('a failure in the turn outlasts the boot, also if the run is killed, and causes no further reboot', async () => {
     const manifest = `${reboot('apply => finished')} ${exec('restart', '/bin/false')}
       ${guard("[Reboot['after'], Exec['restart']]")}`;
-    // Unrelated work overtakes what waits for the turn. A dependent of the restart would be skipped.
+    // In the restart's class, or as its dependent, it would be skipped.
     const shutdown = exec('shutdown', 'kill -KILL $PPID', "provider => shell, require => Reboot['after']");
-    const killed = await apply(manifest + shutdown);
+    const killed = await apply(`${manifest} class shutdown { ${shutdown} } include shutdown`);
     expect(killed).toContain('Exec[restart]: Failed to call refresh');
     expect(killed).not.toContain('Applied catalog');
     await boot();

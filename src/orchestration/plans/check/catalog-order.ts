@@ -1,4 +1,4 @@
-/** The order of resources in a catalog: by containment, by explicit relationships, and by file paths. */
+/** The order of resources in a catalog: by containment, by explicit relationships, by file paths, and by manifest order behind a wait. */
 import type { parseJson } from '../../../protocol/index.ts';
 
 export type JsonValue = ReturnType<typeof parseJson>;
@@ -49,8 +49,26 @@ const beginOf = (name: string): string => `begin ${name}`;
 const endPrefix = 'end ';
 const endOf = (name: string): string => endPrefix + name;
 
+const append = (lists: Map<string, string[]>, key: string, item: string): void => {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [item]);
+  else list.push(item);
+};
+
+/** Whether the resource stays behind an earlier wait in its container. The module's `manifest_order.rb` has the rule. */
+const keepsManifestOrder = ({ type, parameters }: CatalogResource, hasPrerequisite: boolean): boolean => {
+  if (type !== 'Futurestore_value') return type === 'Service' || type === 'Exec';
+  const first = parameters.get('publish_first');
+  return !hasPrerequisite && first !== true && first !== 'true' && first !== 'yes';
+};
+
 export class CatalogOrder {
   readonly #successors = new Map<string, string[]>();
+  readonly #positions = new Map<string, number>();
+  readonly #containers = new Map<string, string[]>();
+  /** By container: its resources that keep manifest order. */
+  readonly #orderedContents = new Map<string, string[]>();
+  readonly #dependents = new Map<string, ReadonlySet<string>>();
 
   /** `edges` are pairs of a container and a resource inside it. */
   constructor(resources: readonly CatalogResource[], edges: readonly (readonly [string, string])[]) {
@@ -60,36 +78,84 @@ export class CatalogOrder {
     for (const [container, name] of edges) {
       this.#addEdge(beginOf(container), beginOf(name));
       this.#addEdge(endOf(name), endOf(container));
+      append(this.#containers, name, container);
     }
+    const withPrerequisite = new Set<string>();
+    const relate = (earlier: string, later: string): void => {
+      this.#precede(earlier, later);
+      withPrerequisite.add(later);
+    };
     for (const resource of resources) {
       const { name, parameters } = resource;
       this.#addEdge(beginOf(name), endOf(name));
       for (const metaparameter of ['before', 'notify'])
-        for (const later of namesIn(parameters.get(metaparameter))) this.#precede(name, later);
+        for (const later of namesIn(parameters.get(metaparameter))) relate(name, later);
       for (const metaparameter of ['require', 'subscribe'])
-        for (const earlier of namesIn(parameters.get(metaparameter))) this.#precede(earlier, name);
+        for (const earlier of namesIn(parameters.get(metaparameter))) relate(earlier, name);
       const file = autorequiredFile(resource, files);
       if (file !== undefined) this.#precede(file, name);
+    }
+    const checks = new Set(
+      resources.flatMap(({ type, parameters }) => (type === 'Futurestore_turn' ? namesIn(parameters.get('until')) : [])),
+    );
+    for (const [position, resource] of resources.entries()) {
+      const { name } = resource;
+      this.#positions.set(name, position);
+      if (!keepsManifestOrder(resource, withPrerequisite.has(name)) || this.#isWithin(name, checks)) continue;
+      for (const container of this.#containers.get(name) ?? []) append(this.#orderedContents, container, name);
     }
   }
 
   #addEdge(earlier: string, later: string): void {
-    const successors = this.#successors.get(earlier);
-    if (successors === undefined) this.#successors.set(earlier, [later]);
-    else successors.push(later);
+    append(this.#successors, earlier, later);
   }
 
   #precede(earlier: string, later: string): void {
     this.#addEdge(endOf(earlier), beginOf(later));
   }
 
-  /** The resource itself, and all resources that are applied only after it. */
+  #isWithin(name: string, outer: ReadonlySet<string>): boolean {
+    const enclosing = new Set([name]);
+    for (const one of enclosing) {
+      if (outer.has(one)) return true;
+      for (const container of this.#containers.get(one) ?? []) enclosing.add(container);
+    }
+    return false;
+  }
+
+  /** The resource itself, and all resources that are applied only after it if it waits. */
   successorsOf(name: string): ReadonlySet<string> {
-    const seen = new Set([endOf(name)]);
-    // A breadth-first search: the loop also visits the points that it adds to the set.
-    for (const point of seen) for (const later of this.#successors.get(point) ?? []) seen.add(later);
-    return new Set(
-      [...seen].filter((point) => point.startsWith(endPrefix)).map((point) => point.slice(endPrefix.length)),
+    /** By container: the resources that keep manifest order, and are not held yet. */
+    const unheld = new Map(this.#orderedContents);
+    return this.#reach(name, (delayed) =>
+      (this.#containers.get(delayed) ?? []).flatMap((container) => {
+        const [held, rest]: [string[], string[]] = [[], []];
+        for (const one of unheld.get(container) ?? []) (this.#staysBehind(one, delayed, name) ? held : rest).push(one);
+        unheld.set(container, rest);
+        return held;
+      }),
     );
+  }
+
+  /** The manifest's relationships win over its order. */
+  #staysBehind(name: string, delayed: string, waiting: string): boolean {
+    if ((this.#positions.get(name) ?? 0) <= (this.#positions.get(delayed) ?? Infinity)) return false;
+    const dependents = this.#dependents.get(name) ?? this.#reach(name, () => []);
+    this.#dependents.set(name, dependents);
+    return !dependents.has(delayed) && !dependents.has(waiting);
+  }
+
+  #reach(name: string, heldBy: (delayed: string) => readonly string[]): ReadonlySet<string> {
+    const seen = new Set([endOf(name)]);
+    const reached = new Set<string>();
+    // A breadth-first search: the loop also visits the points that it adds to the set.
+    for (const point of seen) {
+      for (const later of this.#successors.get(point) ?? []) seen.add(later);
+      if (!point.startsWith(endPrefix)) continue;
+      const resource = point.slice(endPrefix.length);
+      reached.add(resource);
+      for (const held of heldBy(resource)) seen.add(endOf(held));
+    }
+    return reached;
   }
 }
