@@ -221,7 +221,9 @@ describe.skipIf(!puppetVersion)(`the order of Puppet ${puppetVersion}`, () => {
     expect(own).toMatch(/only after Notify\[real\]: publish it earlier/);
 
     const peer = (name: string, other: string): string =>
-      `notify { 'peer': message => await('nodes/${other}/out/key') } futurestore_value { 'nodes/${name}/out/key': }`;
+      `notify { 'peer': message => await('nodes/${other}/out/key') } -> futurestore_value { 'nodes/${name}/out/joined': }
+       notify { 'joined': message => await('nodes/${other}/out/joined') }
+       futurestore_value { 'nodes/${name}/out/key': }`;
     const ended = await Promise.all([start(peer('a', 'b')).ended, start(peer('b', 'a'), [], 'b').ended]);
     expect(ended.map(({ output }) => output).join()).toMatch(
       /these wait for each other: .*out\/key\] \(set publish_first => true/,

@@ -27,6 +27,9 @@ module PuppetX
         @relations = Relations.new(run)
         # Puppet::Type => the LateResources whose values it uses, besides its own.
         @sources = {}.compare_by_identity
+        # Of those, the ones that may still lack a value, and the reverse. A concat file can have a thousand.
+        @open_sources = {}.compare_by_identity
+        @readers = {}.compare_by_identity
         @errors = {}.compare_by_identity
         @dropped = Set.new.compare_by_identity
         @prepare_read = ->(owner) { read(@resource, owner) unless owner.resource.equal?(@resource) }
@@ -40,7 +43,8 @@ module PuppetX
 
       # @return [Array<Need, LateNeed>] the futures that the resource is known to need
       def needs_of(resource)
-        needs = holders(resource).flat_map(&:needs)
+        @open_sources[resource]&.reject! { |owner| owner.settled?(false) }
+        needs = [LateResource.of(resource), *@open_sources[resource]].compact.flat_map(&:needs)
         resource.respond_to?(:futurestore_need?) && LateResource.of(resource)&.built? != false ? needs << resource.need : needs
       end
 
@@ -93,7 +97,7 @@ module PuppetX
         return if secret.empty?
 
         children.each do |child|
-          @sources[child] = @sources.fetch(child, NONE) | secret
+          secret.each { |owner| add_source(child, owner) }
           child.properties.each { |property| property.sensitive = true }
         end
       end
@@ -103,6 +107,14 @@ module PuppetX
       def holders(resource)
         own = LateResource.of(resource)
         own ? [own, *@sources[resource]] : @sources.fetch(resource, NONE)
+      end
+
+      # @return [Boolean] whether it is new
+      def add_source(reader, owner)
+        return false unless (@readers[owner] ||= Set.new.compare_by_identity).add?(reader)
+
+        [@sources, @open_sources].each { |sources| (sources[reader] ||= []) << owner }
+        true
       end
 
       # Not an exception, which Puppet or the type would rescue.
@@ -140,14 +152,13 @@ module PuppetX
         owner.complete(noop)
         owner.keys.each { |key| SeenValues.current.check(key, @run.relay) } if earlier
       ensure
-        @sources.each { |reader, owners| @order.forget(reader) if owners.include?(owner) } unless earlier
+        @readers[owner]&.each { |reader| @order.forget(reader) } unless earlier
       end
 
       def read(reader, owner)
         LateResource.on_read(nil) do
           stop(:dropped) if unused?(reader)
-          unless holders(reader).include?(owner)
-            @sources[reader] = [*@sources[reader], owner]
+          if add_source(reader, owner)
             Secrets.include_holder(owner)
             @run.manifest_order.hold_behind([reader])
             wait_for(reader) unless owner.settled?(reader.noop?)

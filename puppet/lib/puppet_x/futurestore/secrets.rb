@@ -60,7 +60,7 @@ module PuppetX
 
         # Until the present `hiding` ends.
         def include_holder(holder)
-          @holders |= [holder]
+          @holders += [holder] unless @holders.include?(holder)
         end
 
         def hiding?
