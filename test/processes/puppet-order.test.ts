@@ -199,6 +199,28 @@ describe.skipIf(!puppetVersion)(`the order of Puppet ${puppetVersion}`, () => {
     expect(await admin.get('nodes/a/out/never-ready')).toMatchObject({ state: 'rejected' });
   });
 
+  test('the key of a skipped publisher is rejected before the run waits again', async () => {
+    const output = await apply(
+      `notify { 'late': message => await('shared/never', { 'timeout' => 0 }) }
+       futurestore_value { 'nodes/a/out/skipped': }
+       notify { 'own': message => await('nodes/a/out/skipped', { 'timeout' => '2m' }) }`,
+      4,
+    );
+    expect(output).toMatch(/Notify\[own\]: nodes\/a\/out\/skipped was rejected .*PRODUCER_FAILED/);
+  });
+
+  test('an automatic relationship that follows from a value wins over manifest order', async () => {
+    await admin.resolve('shared/script', work('script'));
+    const applied = await withLate(
+      'shared/automatic',
+      `notify { 'earlier': message => await('shared/automatic') }
+       exec { 'run': command => await('shared/script') }
+       exec { 'prepare': } -> file { '${work('script')}': content => "#!/bin/sh\n", mode => '0755' }
+       exec { 'last': }`,
+    );
+    expect(applied).toEqual(['', 'earlier prepare script run last']);
+  });
+
   test('a wait that tags or noop leave out holds nothing', async () => {
     const manifest = `notify { ['one', 'two']: message => await('shared/never') } exec { 'tagged': tag => 'only' }`;
     expect(sequence(await apply(manifest, 2, ['--tags', 'only']))).toBe('tagged');

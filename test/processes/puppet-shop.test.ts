@@ -61,6 +61,14 @@ describe.skipIf(missing)("a Puppet server with Debian's modules", { timeout }, (
     expect(log).toMatch(/^Error: .*nodes\/app2\/out\/serving.*shop\.ini/m);
     expect([await site.balancerConfiguration(), await processes()]).toEqual(before);
   });
+
+  test('an application that does not answer is not announced, also by a run that changes nothing', async () => {
+    const admin = await site.cluster.connect();
+    await admin.delete('nodes/app1/out/serving');
+    await site.machine('app1').ask('rm /usr/bin/psql');
+    await site.puppet('app1', 4);
+    expect(await admin.get('nodes/app1/out/serving')).toMatchObject({ state: 'rejected' });
+  });
 });
 
 test(

@@ -16,7 +16,7 @@ module PuppetX
         @run = run
         # Gate => what it stands for.
         @parts = {}.compare_by_identity
-        # Resource => the gates and waiting resources that only manifest order puts before it.
+        # Resource => the gates before it.
         @holders = {}.compare_by_identity
       end
 
@@ -54,11 +54,19 @@ module PuppetX
         found
       end
 
+      # Lets a prerequisite that has become known during the run precede the resource, though manifest order has put it behind.
+      def make_way(prerequisite, resource)
+        dependents = graph.futurestore_reach([resource], :out) << resource
+        required_by(prerequisite).select { |one| @holders.key?(one) && dependents.include?(one) }.each do |held|
+          holders = @holders.delete(held).each { |gate| graph.futurestore_unlink(gate, held) }
+          free = split(holders, dependents).first.select { |one| graph.futurestore_pending?(one) }
+          hold(held, join(free, held)) if free.any?
+        end
+      end
+
       private
 
       def hold(resource, holder)
-        return if graph.edge?(holder, resource)
-
         graph.futurestore_link(holder, resource)
         (@holders[resource] ||= []) << holder
       end
@@ -93,7 +101,8 @@ module PuppetX
       end
 
       def join(parts, resource)
-        return parts.first if parts.one?
+        # An edge from the resource itself would pass for a relationship of the manifest.
+        return parts.first if parts.one? && @parts.key?(parts.first)
 
         gate = Puppet::Type.type(:whit).new(name: "futurestore_gate_#{@parts.size}", catalog: resource.catalog)
         graph.futurestore_add_beside(resource, gate)

@@ -48,6 +48,12 @@ module PuppetX
         blockers.delete(later)
       end
 
+      def futurestore_unlink(earlier, later)
+        edges_between(earlier, later).each { |edge| remove_edge!(edge) }
+        blockers.delete(later)
+        enqueue(later) if direct_dependencies_of(later).all? { |one| @done[one] }
+      end
+
       def futurestore_add_beside(resource, added)
         add_vertex(added, @prioritizer.generate_priority_contained_in(resource, added))
       end

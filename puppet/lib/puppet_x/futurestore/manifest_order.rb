@@ -13,6 +13,9 @@ module PuppetX
     class ManifestOrder
       NONE = [].freeze
 
+      # @return [Gates]
+      attr_reader :gates
+
       # @param run [Run]
       def initialize(run)
         @run = run

@@ -56,7 +56,11 @@ module PuppetX
         return true if last.nil? || last.equal?(resource) || graph.edge?(last, resource)
 
         pending = graph.futurestore_pending?(last)
-        return true if pending && graph.futurestore_reach([resource], :out).include?(last)
+        if pending && graph.futurestore_reach([resource], :out).include?(last)
+          return true if gates.required_by(last).include?(resource)
+
+          gates.make_way(last, resource)
+        end
 
         graph.futurestore_link(last, resource, label)
         @run.restarts.notify(earlier, resource) if label && !pending && @run.transaction.resource_status(earlier).changed?
@@ -69,13 +73,17 @@ module PuppetX
         @run.transaction.relationship_graph
       end
 
+      def gates
+        @run.manifest_order.gates
+      end
+
       def local_path(source)
         source.start_with?('file:') ? Puppet::Util.uri_unescape(source.sub(%r{\Afile:/+}, '/')) : source
       end
 
       def put_before(resource, later, label)
         first = graph.vertex?(later) ? later : marker(graph.vertices, "admissible_#{later.ref}")
-        return if first.nil? || graph.edge?(resource, first) || (graph.futurestore_reach([resource], :in) << resource).include?(first)
+        return if first.nil? || graph.edge?(resource, first) || gates.required_by(resource).include?(first)
         return graph.futurestore_link(resource, first, label) if graph.futurestore_pending?(first)
 
         raise Failure.new("with its value, this resource must precede #{later.ref}, which was already applied: add " \

@@ -208,6 +208,7 @@ module PuppetX
       # Called before the run blocks, maybe for long.
       def about_to_wait
         @restarts.save
+        @promises.break_failed
       end
 
       # A resource that cannot be applied fails when its turn comes, with this message.
