@@ -26,7 +26,9 @@ realms:
 policies:
   all: [{ allow: ['*'], on: '**' }]
 bindings:
-  - { realm: agents, policies: [all] }
+  - { realm: agents, principal: a, policies: [all] }
+  - { realm: agents, principal: b, policies: [all] }
+  - { realm: agents, principal: admin, policies: [all] }
 `;
 
 const prelude = `
@@ -64,7 +66,11 @@ describe.skipIf(!puppetVersion)(`the order of Puppet ${puppetVersion}`, () => {
     return output;
   };
   /** Publishes the key when Puppet logs the sign, by default that it waits. Returns what it applied until then, and afterwards. */
-  const withLate = async (key: string, manifest: string, sign = 'nothing else is left'): Promise<string[]> => {
+  const withLate = async (
+    key: string,
+    manifest: string,
+    sign = 'nothing else is left',
+  ): Promise<string[]> => {
     const run = start(manifest, ['--verbose']);
     await Promise.race([
       run.ended,
@@ -146,17 +152,20 @@ describe.skipIf(!puppetVersion)(`the order of Puppet ${puppetVersion}`, () => {
     expect(applied).toEqual(['early direct indirect outside', 'one behind-one two service']);
   });
 
-  test.skipIf(concat.missing)('a file that turns out to need a fragment of another class holds the service', async () => {
-    const applied = await withLate(
-      'shared/fragment',
-      `class app { concat_file { '${work('joined')}': } service { 'service': } }
+  test.skipIf(concat.missing)(
+    'a file that turns out to need a fragment of another class holds the service',
+    async () => {
+      const applied = await withLate(
+        'shared/fragment',
+        `class app { concat_file { '${work('joined')}': } service { 'service': } }
        class member {
          concat_fragment { 'member': target => '${work('joined')}', content => futurestore::placeholder('shared/fragment') }
        }
        include app, member`,
-    );
-    expect(applied).toEqual(['', 'joined service']);
-  });
+      );
+      expect(applied).toEqual(['', 'joined service']);
+    },
+  );
 
   test('a restart that waits for its turn holds a publisher, and a check does not wait for a value', async () => {
     const applied = await withLate(
@@ -256,7 +265,9 @@ describe.skipIf(!puppetVersion)(`the order of Puppet ${puppetVersion}`, () => {
   test.for(['present', 'late'])('the cost of %s values is linear', { timeout: 300_000 }, async (when) => {
     const allocated = async (count: number): Promise<number> => {
       const name = `${when}-${count}`;
-      const lines = Array.from({ length: count }, (_, at) => JSON.stringify({ key: `shared/${name}/${at}`, value: 'x' }));
+      const lines = Array.from({ length: count }, (_, at) =>
+        JSON.stringify({ key: `shared/${name}/${at}`, value: 'x' }),
+      );
       mkdirSync(work(name));
       writeFileSync(work(`${name}.jsonl`), lines.join('\n'));
       const publish = `${process.execPath} ${command} import --profile ${cluster.path('admin.yaml')} ${work(`${name}.jsonl`)}`;

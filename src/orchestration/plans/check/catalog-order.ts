@@ -96,13 +96,16 @@ export class CatalogOrder {
       if (file !== undefined) this.#precede(file, name);
     }
     const checks = new Set(
-      resources.flatMap(({ type, parameters }) => (type === 'Futurestore_turn' ? namesIn(parameters.get('until')) : [])),
+      resources.flatMap(({ type, parameters }) =>
+        type === 'Futurestore_turn' ? namesIn(parameters.get('until')) : [],
+      ),
     );
     for (const [position, resource] of resources.entries()) {
       const { name } = resource;
       this.#positions.set(name, position);
       if (!keepsManifestOrder(resource, withPrerequisite.has(name)) || this.#isWithin(name, checks)) continue;
-      for (const container of this.#containers.get(name) ?? []) append(this.#orderedContents, container, name);
+      for (const container of this.#containers.get(name) ?? [])
+        append(this.#orderedContents, container, name);
     }
   }
 
@@ -130,7 +133,8 @@ export class CatalogOrder {
     return this.#reach(name, (delayed) =>
       (this.#containers.get(delayed) ?? []).flatMap((container) => {
         const [held, rest]: [string[], string[]] = [[], []];
-        for (const one of unheld.get(container) ?? []) (this.#staysBehind(one, delayed, name) ? held : rest).push(one);
+        for (const one of unheld.get(container) ?? [])
+          (this.#staysBehind(one, delayed, name) ? held : rest).push(one);
         unheld.set(container, rest);
         return held;
       }),
