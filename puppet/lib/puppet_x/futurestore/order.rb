@@ -49,6 +49,7 @@ module PuppetX
         graph.enqueue(*@unsuitable)
         @unsuitable = []
         @unchecked = []
+        @released = false
       end
 
       # The resource is no longer ready.
@@ -123,7 +124,9 @@ module PuppetX
       # Nothing else is left to do. Many waits can time out together, and then only the one that is about to fail is looked at again.
       # @return [Puppet::Type, nil] a resource whose time is over
       def idle
-        return if !@timing_out && look_again.any?
+        # What a look releases may come back without its value, and must still wait and time out.
+        @released = !@released && !@timing_out && look_again.any?
+        return if @released
 
         was_timing_out = @timing_out
         @timing_out = @parked.find { |resource| overdue_need(resource) }
