@@ -247,7 +247,9 @@ module PuppetX
 
       # A resource whose time is over gets its turn, in which it fails. With a default, it may still wait for others.
       def time_out(resource)
-        return if review([resource]).any? || !(over = overdue_need(resource))
+        look([resource])
+        return resource if continues?(resource)
+        return unless (over = overdue_need(resource))
 
         over.state = :timed_out
         over.fall_back(relay)
