@@ -511,6 +511,9 @@ paths:
                       pattern: { type: string, description: 'Instead of sets' }
                       at_least: { type: integer }
                       least_generation: { type: integer }
+                      has_default:
+                        type: boolean
+                        description: The program continues if this wait fails, so it is failed first in a deadlock
                       what: { type: string, description: 'A human-readable description of what is waiting' }
                       file: { type: string }
                       line: { type: integer }

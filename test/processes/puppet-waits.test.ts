@@ -90,6 +90,37 @@ describe.skipIf(!puppetVersion)(`waits of Puppet ${puppetVersion}`, () => {
     },
   );
 
+  /** Publishes `own` only after an await of `other`. */
+  const linked = (own: string, other: string, options = ''): string => `
+    notify { '${own}': message => Deferred('sprintf', ['got %s', Deferred('futurestore::await', ['${other}', { ${options} }])]) }
+    -> futurestore_value { '${own}': value => 'real' }`;
+  const withDefault = "'default' => 'spare'";
+
+  test('an await with a default ends a deadlock, although the other waits started later', async () => {
+    const key = (name: string): string => `nodes/${name}/out/ring`;
+    const first = agents.apply('a', linked(key('a'), key('b'), withDefault));
+    await eventually('it waits', async () => (await admin.list('nodes/a/waiting/*')).futures.length === 1);
+    const runs = [
+      first,
+      agents.apply('b', linked(key('b'), key('c'))),
+      agents.apply('c', linked(key('c'), key('a'))),
+    ];
+    const ended = await Promise.all(runs.map((run) => run.ended));
+    expect(ended.map(({ code, output }) => [code, /got (\w+)/.exec(output)?.[1] ?? output])).toEqual([
+      [2, 'spare'],
+      [2, 'real'],
+      [2, 'real'],
+    ]);
+  });
+
+  test('so it does inside one catalog', async () => {
+    const [x, y, z] = ['nodes/a/out/x', 'nodes/a/out/y', 'nodes/a/out/z'] as const;
+    const manifest = linked(x, y) + linked(y, x, withDefault) + linked(z, z, withDefault);
+    const { code, output } = await agents.apply('a', manifest).ended;
+    expect(code, output).toBe(2);
+    expect(output.match(/(?<=Notice: got )\w+/g)).toEqual(['spare', 'spare', 'real']);
+  });
+
   test('a misspelt key is distinguished from a late one, also when the time is over', async () => {
     await admin.declare('nodes/c/out/port');
     const ended = agents.apply(

@@ -16,6 +16,8 @@ interface Part {
   readonly needs: readonly number[];
   /** One of them is enough. */
   readonly any: boolean;
+  /** It continues with a default if its wait is failed. */
+  readonly hasDefault?: boolean;
   /** How long it works before its wait. */
   readonly worksMs?: number;
 }
@@ -33,7 +35,9 @@ const meanPauseMs = 300;
 const partsOf = ({ seed, dependents = 0 }: Plan, round: number): readonly Part[] => {
   if (round === 2 && dependents === cycleWithExit.length) return cycleWithExit;
   const random = new Random(seed, `dependents/${round}`);
+  const defaults = new Random(seed, `dependents/${round}/defaults`);
   return Array.from({ length: dependents }, (_, at) => ({
+    hasDefault: defaults.chance(0.25),
     isLate: random.chance(0.7),
     needs: Array.from({ length: dependents }, (__, other) => other).filter(
       (other) => other !== at && random.chance(0.5),
@@ -71,6 +75,10 @@ const isOnCycle = (parts: readonly Part[], number: number): boolean => {
     }
   return reached.has(number);
 };
+
+/** The deadlocks that remain are those that no default can end. */
+const withDefaultsUsed = (parts: readonly Part[]): readonly Part[] =>
+  parts.map((part) => (part.hasDefault === true ? { ...part, needs: [] } : part));
 
 const keyOf = (number: number, round: number): string => `nodes/dependent-${number}/out/${round}`;
 
@@ -142,7 +150,12 @@ export class Dependents {
     let failure: string | undefined;
     if (part.needs.length > 0) {
       const keys = part.needs.map((other) => keyOf(other, round));
-      const blocking = { what: `dependent ${number}`, owes: part.isLate ? [key] : [] };
+      // The library has no defaults of its own, but copies these fields into the record's wait.
+      const blocking = {
+        what: `dependent ${number}`,
+        owes: part.isLate ? [key] : [],
+        hasDefault: part.hasDefault,
+      };
       try {
         await client.await({ anyOf: part.any ? keys : [keys] }, { blocking });
       } catch (error) {
@@ -156,10 +169,19 @@ export class Dependents {
         'no false alarm',
         `dependent ${number} could have gone on in round ${round}: ${JSON.stringify(parts)}`,
       );
+    if (
+      failure === 'CIRCULAR_WAIT' &&
+      part.hasDefault !== true &&
+      !isOnCycle(withDefaultsUsed(parts), number)
+    )
+      fail(
+        'defaults end deadlocks',
+        `dependent ${number} failed in round ${round}, although a default ends its deadlock: ${JSON.stringify(parts)}`,
+      );
     trace.say(`dependent ${number} ends its wait in round ${round}: ${failure ?? 'all is there'}`);
     if (!part.isLate) return;
     await surely(this.#world.time, life, () =>
-      failure === undefined ? client.resolve(key, 'v') : client.reject(key),
+      failure === undefined || part.hasDefault === true ? client.resolve(key, 'v') : client.reject(key),
     );
   }
 }

@@ -46,6 +46,7 @@ export class WaitFacts {
   /** By node: the key that it stands for, or the record that it belongs to. */
   readonly subjects: (NamedKey | KnownRecord | undefined)[] = [undefined];
   readonly waitOptions = new Map<number, WaitOptions>();
+  readonly waitsWithDefault = new Set<number>();
   readonly patternWaits = new Map<number, PatternWait>();
 
   /** Adds a record, or replaces it. */
@@ -124,6 +125,7 @@ export class WaitFacts {
       this.patternWaits.set(node, wait);
       return node;
     }
+    if (wait.hasDefault === true) this.waitsWithDefault.add(node);
     const { atLeast, leastGeneration } = wait;
     if (atLeast !== undefined || leastGeneration !== undefined) {
       this.waitOptions.set(node, {
@@ -250,6 +252,7 @@ export class WaitFacts {
     this.graph.removeNode(node);
     this.subjects[node] = undefined;
     this.waitOptions.delete(node);
+    this.waitsWithDefault.delete(node);
     this.patternWaits.delete(node);
   }
 }

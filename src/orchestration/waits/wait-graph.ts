@@ -63,8 +63,8 @@ export class WaitGraph {
   }
 
   /**
-   * The waits that must fail, one per deadlock: the wait in the most recently written record. The result does not depend on the
-   * order in which facts were added.
+   * The waits that must fail, one per deadlock: a wait with a default if there is one, in the most recently written record. The result
+   * does not depend on the order in which facts were added.
    */
   verdicts(): readonly Verdict[] {
     return this.#analyseIfChanged();
@@ -80,17 +80,19 @@ export class WaitGraph {
     return this.#verdicts;
   }
 
-  /** Picks the newest record's first wait in the deadlock. A deadlock is a list of vertices. */
+  /** Picks the first candidate of the newest record. A deadlock is a list of vertices. */
   #verdictOn(deadlock: Deadlock): Verdict {
-    const newest = this.#newestRecordIn(deadlock);
-    const verticesOfNewest = new Set(deadlock.filter((vertex) => this.#recordOf(vertex) === newest));
+    const withDefault = deadlock.filter((vertex) => this.#facts.waitsWithDefault.has(vertex));
+    const candidates = withDefault.length > 0 ? withDefault : deadlock;
+    const newest = this.#newestRecordIn(candidates);
+    const verticesOfNewest = new Set(candidates.filter((vertex) => this.#recordOf(vertex) === newest));
     const wait = newest.waitNodes.findIndex((vertex) => verticesOfNewest.has(vertex));
     return { record: newest.key, revision: newest.revision, wait };
   }
 
-  #newestRecordIn(deadlock: Deadlock): KnownRecord {
+  #newestRecordIn(vertices: readonly number[]): KnownRecord {
     let newest: KnownRecord | undefined;
-    for (const vertex of deadlock) {
+    for (const vertex of vertices) {
       const record = this.#recordOf(vertex);
       if (record === undefined) continue;
       if (newest === undefined || isLater(record, newest)) newest = record;

@@ -71,6 +71,7 @@ const storedWaitSchema = checked(
     pattern: optional(keyPattern),
     at_least: optional(numberCheckedLater),
     least_generation: optional(wholeNumber(0)),
+    has_default: optional(v.boolean('must be true or false')),
     ...sourceLocationFields,
   }),
   ({ sets, pattern, at_least: atLeast = 1 }) => {
@@ -84,8 +85,18 @@ const storedWaitSchema = checked(
 
 const waitSchema: Schema<Wait> = converted(
   storedWaitSchema,
-  ({ sets, pattern = '', at_least: atLeast, least_generation: leastGeneration, ...sourceLocation }) => {
-    const wait: Wait = sets === undefined ? { kind: 'pattern', pattern } : { kind: 'sets', sets };
+  ({
+    sets,
+    pattern = '',
+    at_least: atLeast,
+    least_generation: leastGeneration,
+    has_default: hasDefault,
+    ...sourceLocation
+  }) => {
+    const wait: Wait =
+      sets === undefined
+        ? { kind: 'pattern', pattern }
+        : { kind: 'sets', sets, ...(hasDefault === true && { hasDefault }) };
     return Object.assign(
       wait,
       atLeast !== undefined && { atLeast },
@@ -147,7 +158,7 @@ export function writeWaitingRecord({ run, waits, owes }: WaitingRecord): Uint8Ar
 }
 
 const waitJson = (wait: Wait): object => ({
-  ...(wait.kind === 'sets' ? { sets: wait.sets } : { pattern: wait.pattern }),
+  ...(wait.kind === 'sets' ? { sets: wait.sets, has_default: wait.hasDefault } : { pattern: wait.pattern }),
   at_least: wait.atLeast,
   least_generation: wait.leastGeneration,
   what: wait.what,

@@ -22,6 +22,8 @@ export interface SetsWait extends WaitLocation {
   readonly atLeast?: number;
   /** Earlier generations of the keys are ignored. */
   readonly leastGeneration?: number;
+  /** The waiter continues with a default if this wait fails, so it is the first choice for ending a deadlock. */
+  readonly hasDefault?: boolean;
 }
 
 /** A wait for a number of resolved keys that match a pattern. */

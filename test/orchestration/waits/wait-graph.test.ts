@@ -31,6 +31,29 @@ describe('two that wait for each other', () => {
   });
 });
 
+describe('a wait with a default', () => {
+  const withDefault = (key: string) => ({ ...allOf(key), hasDefault: true });
+  const ring = { a: 'a', b: 'b', c: 'c' };
+
+  test.each([1, 3, 5])('ends a deadlock, also if its record has revision %i', (revision) => {
+    const records = [
+      waiting('a', revision, [allOf('elsewhere'), withDefault('b')], [{ key: 'a' }]),
+      waiting('b', 2, [allOf('c')], [{ key: 'b' }]),
+      waiting('c', 4, [allOf('a')], [{ key: 'c' }]),
+    ];
+    expect(graphOf(records, ring).verdicts()).toEqual([{ record: recordKey('a'), revision, wait: 1 }]);
+  });
+
+  test('is not chosen if it is only behind the deadlock', () => {
+    const records = [
+      waiting('a', 1, [withDefault('b'), allOf('b')], [{ key: 'a', after: [1] }]),
+      waiting('b', 2, [allOf('a')], [{ key: 'b' }]),
+      waiting('c', 3, [withDefault('a')], [{ key: 'c' }]),
+    ];
+    expect(graphOf(records, ring).verdicts()).toEqual([{ record: recordKey('b'), revision: 2, wait: 0 }]);
+  });
+});
+
 describe('the description of a deadlock', () => {
   const verdict = { record: recordKey('web1'), wait: 0 };
 

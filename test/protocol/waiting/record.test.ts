@@ -47,6 +47,12 @@ describe('a waiting record', () => {
     });
   });
 
+  test('says which waits have a default', () => {
+    const record: WaitingRecord = { waits: [{ kind: 'sets', sets: [['a']], hasDefault: true }], owes: [] };
+    expect(read({ waits: [{ ...wait, has_default: true }] })).toEqual({ ok: true, record });
+    expect(readWaitingRecord(writeWaitingRecord(record))).toEqual({ ok: true, record });
+  });
+
   test('may have fields of later versions, and null for none', () => {
     expect(read({ waits: [{ ...wait, mood: 1, what: null }], owes: null, since: {} })).toEqual({
       ok: true,

@@ -12,6 +12,14 @@ export const orchestrationMutations: readonly Mutation[] = [
     likelySeed: 15,
   },
   {
+    name: 'defaults-ignored-in-deadlocks',
+    rule: 'A deadlock that a default can end fails no wait without one.',
+    file: 'orchestration/waits/wait-graph.ts',
+    find: 'withDefault.length > 0 ? withDefault : deadlock;',
+    replace: 'deadlock;',
+    needs: ['dependents'],
+  },
+  {
     name: 'keys-looked-up-in-part',
     rule: 'A circle is found whichever of its keys was announced first.',
     file: 'orchestration/orchestrator/waits/deadlocks-job.ts',
