@@ -25,6 +25,8 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
     require_relative '../../../puppet_x/futurestore/observer' unless defined?(PuppetX::Futurestore::Observer)
     require_relative '../../../puppet_x/futurestore/compiler_relay' unless defined?(PuppetX::Futurestore::CompilerRelay)
     require_relative '../../../puppet_x/futurestore/hiera_text' unless defined?(PuppetX::Futurestore::HieraText)
+    # For cached_catalog.rb on the node.
+    PuppetX::Futurestore::Compilation.current&.compiler&.catalog&.tag('futurestore_hiera')
     inputs = PuppetX::Futurestore::Observer.inputs
     future = inputs.reading('key', options['uri']) { PuppetX::Futurestore::CompilerRelay.at(options['socket']).future(options['uri'], cached: false) }
     inputs.key(options['uri'], future)
