@@ -13,10 +13,11 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
     node.write('tree/leaf', 'leaf');
     node.write('records', 'early 0\nlate 0\nlast 0\n');
     node.write('other', 'moved 0\nkept 0\n');
+    await node.publish({ group: 'adm' });
     const running = node.apply(`
       listed { "$d/list": lines => await('word'); "$d/mixed": lines => ['a', await('word')] }
       typed { "$d/typed": word => await('word') }
-      user { 'nobody': groups => [await('word', { 'default' => 'adm' })], noop => true }
+      user { 'nobody': groups => [await('group')], noop => true }
       derived { 'key': name => await('word') }
       file { 'named': path => await('path'), content => 'named' }
       file { "$d/copy": source => await('tree'), recurse => true }

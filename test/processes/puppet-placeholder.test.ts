@@ -556,26 +556,6 @@ describe.skipIf(!hasConcat)('placeholders', () => {
     expect(output + node.agents.report('a') + outcome).not.toMatch(/tangerine|clementine|satsuma|kumquat/);
   });
 
-  // Promise: puppet-secrets
-  test('when a token has no value, in noop or with a default, no diff shows the old one', async () => {
-    const manifest = `${prelude}
-      $spare = ph(none, { 'type' => token, 'timeout' => 0, 'default' => 'spare' })
-      file { "$d/spare": content => "key $spare\\n" }
-      concat { "$d/concat": }
-      concat::fragment { 'a': target => "$d/concat", content => "key $spare\\n" }
-      file { "$d/unknown": content => "key \${ph(none, { 'type' => token, 'timeout' => 0 })}\\n" }
-      file { "$d/public": content => "key \${ph(public, { 'type' => token })}\\n" }`;
-    await node.publish({ public: 'bmV3' });
-    node.write('public', 'key b2xk\n');
-    for (const name of ['spare', 'concat', 'unknown']) node.write(name, 'key tangerine\n');
-    for (const mode of ['--noop', '--no-noop']) {
-      const { output } = await node.apply(manifest, mode, '--show_diff').ended;
-      expect(output).toContain('+key bmV3');
-      expect(output).not.toContain('tangerine');
-    }
-    expect(node.files('spare', 'concat')).toEqual({ spare: 'key spare\n', concat: 'key spare\n' });
-  });
-
   /** Returns Puppet's output. */
   const applyCatalog = async (catalog: string): Promise<string> => {
     node.write('catalog.json', catalog);

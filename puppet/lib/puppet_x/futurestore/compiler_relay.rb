@@ -1,6 +1,5 @@
 # frozen_string_literal: true
 
-require 'time'
 require_relative 'relay'
 
 module PuppetX
@@ -9,8 +8,6 @@ module PuppetX
     # election, but not for an outage that has already lasted longer.
     class CompilerRelay < Relay
       RESTART_MS = 5_000
-      # Enough for an answer from the relay's cache.
-      ASK_MS_MIN = 100
 
       @stopped = {}
 
@@ -29,33 +26,13 @@ module PuppetX
 
       private
 
-      def reading(cached:)
+      def reading(cached:, &read)
         patience_ms = CompilerRelay.stopped[socket] ? 0 : RESTART_MS
-        patiently(Durations.now_ms + patience_ms) do
-          lasted_ms, reason = outage
-          CompilerRelay.stopped[socket] = false
-          raise Failure.new("the servers are not responding: #{reason}", code: 'UNAVAILABLE') if lasted_ms >= ASK_MS && !cached
-
-          yield((ASK_MS - lasted_ms).clamp(ASK_MS_MIN, ASK_MS))
-        end
+        CompilerRelay.stopped[socket] = false
+        patiently(Durations.now_ms + patience_ms) { after_reconnect(cached: cached, &read) }
       rescue RelayUnreachable
         CompilerRelay.stopped[socket] = true
         raise
-      end
-
-      # @return [Array(Integer, String)] for how many milliseconds no server has answered the relay, and why
-      def outage
-        # The relay may need seconds to find out.
-        asked = Time.now
-        connected, since, error = status.values_at('connected', 'since', 'last_error')
-        return [0] if connected || since.nil? || error.to_h['code'] == 'UNAUTHENTICATED'
-
-        [((Time.now - [Time.iso8601(since), asked].min) * 1000).round, error.to_h['message'] || "no connection since #{since}"]
-      rescue RelayUnreachable
-        raise
-      rescue Failure
-        # The read itself reports it, as it does a refusal.
-        [0]
       end
     end
   end

@@ -7,13 +7,16 @@ module PuppetX
   module Futurestore
     # Implements the manifest functions and their shared rules: where they may be called, noop mode, and sensitive values.
     module Functions
+      # These resources have no previous value that a diff could show.
+      STATELESS_TYPES = %i[notify exec].freeze
+
       class << self
         def await(scope, keys, options)
           deferred_only(scope, 'futurestore::await')
           need = Deferreds.need(keys, options)
-          return shown_in_noop(need) if noop?
+          return shown_in_noop('await', need) if noop?
 
-          awaited(need, Run.relay)
+          awaited('await', need)
         rescue ArgumentError => e
           raise Failure.new("futurestore::await: #{e.message}", code: 'INVALID_ARGUMENT')
         end
@@ -22,9 +25,9 @@ module PuppetX
         def list(scope, pattern, options)
           deferred_only(scope, 'futurestore::list')
           need = Deferreds.need(pattern, options, ManyNeed)
-          return shown_in_noop(need) if noop?
+          return shown_in_noop('list', need) if noop?
 
-          need.value(Run.relay) { |futures| may_be_shown('list', futures) }
+          awaited('list', need)
         rescue ArgumentError => e
           raise Failure.new("futurestore::list: #{e.message}", code: 'INVALID_ARGUMENT')
         end
@@ -48,12 +51,12 @@ module PuppetX
           only(options, 'futurestore::get', %w[default])
           relay = Run.relay
           # A node's first run in noop has not brought the relay.
-          return options.fetch('default') { "(not known in noop: #{key})" } if noop? && !relay.present?
+          return unknown_in_noop(key) if noop? && !relay.present?
 
           future = SeenValues.current.future(key, relay) || Inputs.deferred.reading('key', key) { relay.patiently { relay.future(key) } }
           Inputs.deferred.key(key, future)
           return value('get', SeenValues.current.take(future)) if future && future['state'] == 'resolved'
-          return options['default'] if options.key?('default')
+          return substitute(key, options['default']) if options.key?('default')
 
           raise Failure.new("#{key} has no value#{": it is #{future['state']}" if future} (set a default, or use " \
                             'futurestore::await)', code: 'NO_VALUE')
@@ -97,41 +100,48 @@ module PuppetX
 
         # The relay's cache may name an earlier holder, so it is not used.
         def holder_in_noop(relay, key)
-          unknown = "(not known in noop: #{key})"
           future = relay.future(key, cached: false) if relay.present?
-          future && future['state'] == 'resolved' ? Values.to_puppet(future) : unknown
+          future && future['state'] == 'resolved' ? Values.to_puppet(future) : unknown_in_noop(key)
         rescue Failure => e
           raise unless e.code == 'UNAVAILABLE' && !e.is_a?(RelayUnreachable)
 
-          unknown
+          unknown_in_noop(key)
         end
 
         # Noop shows a value that is there, and does not wait for one that is not.
-        def shown_in_noop(need)
+        def shown_in_noop(name, need)
           relay = Run.relay
-          return unknown_in_noop(need) unless need.there?(relay)
+          return awaited(name, need) if need.there?(relay)
 
-          awaited(need, relay)
+          # The Need may be from an older version of the module (see ModuleVersions).
+          need.default? && need.respond_to?(:missing?) && need.missing?(relay) ? substitute(need, need.default) : unknown_in_noop(need)
         rescue Failure => e
           raise e if e.code == 'INVALID_ARGUMENT'
 
-          unknown_in_noop(need)
+          e.code == 'FUTURE_REJECTED' && need.default? ? substitute(need, need.default) : unknown_in_noop(need)
         end
 
-        def awaited(need, relay)
+        def awaited(name, need)
           found = nil
-          need.value(relay) { |futures| may_be_shown('await', found = futures) }.tap { hide_old_token(need) unless found }
+          result = need.value(Run.relay) { |futures| may_be_shown(name, found = futures) }
+          found ? result : substitute(need, result)
         end
 
-        # Without a value, nothing says whether the token is a secret, and a diff would show the one that the node has.
-        def hide_old_token(need)
-          # The Need may be from an older version of the module (see ModuleVersions).
-          LateResource.resolving&.conceal(nil) if need.respond_to?(:placeholder_type) && need.placeholder_type == 'token'
+        def unknown_in_noop(missing)
+          substitute(missing, "(not known in noop: #{missing})")
         end
 
-        def unknown_in_noop(need)
-          hide_old_token(need)
-          need.default? ? need.default : "(not known in noop: #{need})"
+        # Only a value says whether it is a secret, so without one a diff could show the secret that the node has. The module's own
+        # resources hide stored secrets themselves.
+        # @return [Object] `result`
+        def substitute(missing, result)
+          late = LateResource.resolving
+          return result if late.nil? || STATELESS_TYPES.include?(late.resource.type) || late.resource.type.to_s.start_with?('futurestore_')
+
+          late.resource.info("changes are redacted, because #{Excerpt.of(missing)} has no known value and may be a secret")
+          # The LateResource may be from an older version of the module (see ModuleVersions).
+          late.respond_to?(:hide_diff) ? late.hide_diff : late.conceal(nil)
+          result
         end
 
         def value(name, future)

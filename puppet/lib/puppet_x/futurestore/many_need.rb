@@ -62,8 +62,12 @@ module PuppetX
         @single ? Inputs.deferred.unanswered('pattern', @keys.first) : super
       end
 
-      def present(relay)
-        @single ? relay.list(@keys.first) : super
+      def present(relay, **options)
+        @single ? relay.list(@keys.first, **options.slice(:timeout_ms)) : super
+      end
+
+      def missing(futures)
+        @single ? "the number of matching keys with a value is #{futures.count { |future| future['state'] == 'resolved' }}" : super
       end
 
       def met_by?(futures)

@@ -17,10 +17,12 @@ module PuppetX
       ARRIVAL_MS = 5_000
       # Only an await can tell whether a generation is there. It gets this long.
       LOOK_MS = 200
-      # After a time-out, this many keys are looked at for the reason.
-      MISSING_MAX = 10
+      # The relay pings the servers if their last answer is older than 2 s.
+      PING_AFTER_MS = 2_500
+      # The ways in which a wait ends without a value.
+      NO_VALUE = %w[TIMED_OUT FUTURE_REJECTED CIRCULAR_WAIT].freeze
       # The failures that a new value can fix.
-      UNMET = %w[TIMED_OUT FUTURE_REJECTED CIRCULAR_WAIT SEALED].freeze
+      UNMET = [*NO_VALUE, 'SEALED'].freeze
 
       attr_reader :keys, :least_generation, :default, :placeholder_type
 
@@ -64,21 +66,20 @@ module PuppetX
 
       # Whether its resource is certain to fail.
       def hopeless?
-        !default? && %i[failed timed_out].include?(@state) && !seen?
+        !@fallback_failure.nil? || (!default? && %i[failed timed_out].include?(@state) && !seen?)
       end
 
       # Ends a failed wait with the default, if there is one, so that the resource's other waits still block nothing.
       def fall_back(relay)
-        return unless default?
+        return if !default? || @fallback_failure
 
-        begin
-          value(relay) { nil }
-        rescue Failure
-          # The await reports it.
-          nil
-        end
+        value(relay) { nil }
         @given_up = nil
         @state = :met
+      rescue Failure => e
+        # The await reports it.
+        @fallback_failure = e
+        @state = :failed
       end
 
       def any?
@@ -111,7 +112,7 @@ module PuppetX
 
       # @return [Hash] what others may know of it while the run waits
       def record
-        { 'sets' => open_alternatives, 'least_generation' => @least_generation }.compact
+        { 'sets' => open_alternatives, 'least_generation' => @least_generation, 'has_default' => default? || nil }.compact
       end
 
       def waited_ms
@@ -128,7 +129,7 @@ module PuppetX
       end
 
       def state=(state)
-        return if @given_up
+        return if @given_up || @fallback_failure
 
         @rejections = {} if state == :unmet
         @fetched = nil
@@ -166,6 +167,14 @@ module PuppetX
         (answer['available'] - rejected).any? { |index| permitted?(relay, alternatives[index]) }
       end
 
+      # Whether the servers confirm that the values are missing. Only then does a default apply.
+      def missing?(relay)
+        confirm(relay, timed_out(relay))
+        false
+      rescue Failure => e
+        NO_VALUE.include?(e.code)
+      end
+
       # Gets the futures that are said to be there, for the next `wait`.
       # @return [Boolean] false: they are not there. Whatever else is wrong, `wait` reports.
       def fetch(relay)
@@ -187,7 +196,9 @@ module PuppetX
       # @return [Array<Hash>] the futures
       # @raise [Failure]
       def wait(relay)
-        outcome(relay).tap { |futures| advance(futures) }
+        raise @fallback_failure if @fallback_failure
+
+        confirmed_outcome(relay).tap { |futures| advance(futures) }
       rescue Failure => e
         record_missed(relay, e)
         raise
@@ -205,7 +216,7 @@ module PuppetX
         Run.current&.record&.use(futures)
         result(futures)
       rescue Failure => e
-        raise e unless default? && %w[TIMED_OUT UNAVAILABLE FUTURE_REJECTED CIRCULAR_WAIT].include?(e.code)
+        raise e unless default? && NO_VALUE.include?(e.code)
 
         SeenValues.current.answered(self, [])
         @default
@@ -225,6 +236,15 @@ module PuppetX
 
       def advance(futures)
         futures.each { |future| SeenValues.current.forget_before(future['key'], @least_generation) } if @least_generation
+      end
+
+      def confirmed_outcome(relay)
+        outcome(relay)
+      rescue Failure => e
+        raise unless e.code == 'TIMED_OUT' || (default? && NO_VALUE.include?(e.code))
+
+        # A default with a short timeout must survive a restart of the relay.
+        default? ? relay.patiently { confirm(relay, e) } : confirm(relay, e)
       end
 
       def outcome(relay)
@@ -261,8 +281,8 @@ module PuppetX
         record_unanswered if e.unanswered?
       end
 
-      def present(relay)
-        @keys.filter_map { |key| relay.future(key) }
+      def present(relay, **options)
+        @keys.filter_map { |key| relay.future(key, **options) }
       end
 
       def met_by?(futures)
@@ -340,18 +360,69 @@ module PuppetX
       end
 
       def timed_out(relay)
-        text = "no value for #{self} within #{Durations.text(timeout_ms(relay.settings))}"
-        return Failure.new("#{text}: the relay cannot reach any server", code: 'UNAVAILABLE') unless relay.connected?
+        Failure.new("no value for #{self} within #{Durations.text(timeout_ms(relay.settings))}", code: 'TIMED_OUT')
+      end
 
-        Failure.new("#{text}: #{missing(relay)} (see futurestore waits for details; increase timeout or set a default)",
-                    code: 'TIMED_OUT')
+      # A wait also ends without a value if the servers are down or slow, and the relay takes seconds to notice that. So this reads
+      # the keys from the servers.
+      # @param failure [Failure] how the wait has ended
+      # @return [Array<Hash>] the futures, if they are there after all
+      # @raise [Failure] with a code in NO_VALUE only if the servers have no value
+      def confirm(relay, failure)
+        futures = relay.after_reconnect { |timeout_ms| present(relay, timeout_ms: timeout_ms, cached: false) }
+        resolved = futures.select { |future| future['state'] == 'resolved' }
+        return arrived(relay) if met_by?(resolved.reject { |future| future['sealedProblem'] })
+
+        problem = resolved.filter_map { |future| future['sealedProblem'] }.first if met_by?(resolved)
+        raise Failure.new("cannot open the value of #{self}: #{problem}", code: 'SEALED') if problem && default?
+
+        raise explained(failure, missing(futures))
+      rescue Failure => e
+        return confirm_by_await(relay, failure) if e.code == 'PERMISSION_DENIED'
+        raise unless e.unanswered?
+
+        cached(relay) || raise(unknown(e))
+      end
+
+      def arrived(relay)
+        waited_for(relay, Durations.now_ms + ARRIVAL_MS)
+      rescue Failure => e
+        raise unless NO_VALUE.include?(e.code)
+
+        raise Failure.new('the servers have a value, but have not sent it', code: 'UNAVAILABLE')
+      end
+
+      # For a node that may only await the keys. The servers have seen this await if they answer a later ping.
+      def confirm_by_await(relay, failure)
+        ask(relay, alternatives, default? ? PING_AFTER_MS : 1)
+      rescue Failure => e
+        raise e.unanswered? ? unknown(e) : e unless NO_VALUE.include?(e.code)
+        raise unknown(Failure.new('the servers are not responding', code: 'UNAVAILABLE')) unless relay.connected?
+
+        raise explained(failure, 'it has not been declared, or its producer is late')
+      end
+
+      # The relay starts to use its cache only some seconds into an outage, which may be after the timeout.
+      def cached(relay)
+        ask(relay, alternatives, 1)
+      rescue Failure
+        nil
+      end
+
+      def unknown(failure)
+        failure.exception("cannot tell whether there is a value for #{self}: #{failure.message}")
+      end
+
+      def explained(failure, reason)
+        return failure unless failure.code == 'TIMED_OUT'
+
+        Failure.new("#{failure.message}: #{reason} (see futurestore waits for details; increase timeout or set a default)", code: 'TIMED_OUT')
       end
 
       # A misspelt key and a late producer look the same until somebody looks.
-      def missing(relay)
-        @keys.first(MISSING_MAX).filter_map { |key| explanation(key, relay.future(key)) }.first || 'its producer is late'
-      rescue Failure
-        'it has not been declared, or its producer is late'
+      def missing(futures)
+        by_key = futures.to_h { |future| [future['key'], future] }
+        @keys.filter_map { |key| explanation(key, by_key[key]) }.first || 'its producer is late'
       end
 
       def explanation(key, future)

@@ -3,8 +3,10 @@
 require 'json'
 require 'net/http'
 require 'socket'
+require 'time'
 require_relative 'durations'
 require_relative 'errors'
+require_relative 'outage_log'
 require_relative 'settings'
 require_relative 'silence'
 
@@ -44,6 +46,8 @@ module PuppetX
       POLL_MS = 30_000
       # For requests that wait for no other node: time for an election and a reconnect.
       ASK_MS = 10_000
+      # Enough for an answer from the relay's cache.
+      ASK_MS_MIN = 100
       # Between two attempts to reach a relay that does not answer.
       RETRY_S = 0.1
 
@@ -62,6 +66,7 @@ module PuppetX
       def initialize(settings = Settings.load)
         @settings = settings
         @given_up = false
+        @outage_log = OutageLog.new(self)
       end
 
       def socket
@@ -80,17 +85,19 @@ module PuppetX
       # Tries again while the relay does not answer, as long as `relay_patience` and `deadline_ms` (by `Durations.now_ms`)
       # allow. The patience counts from the first missing answer. The block must be harmless when it runs twice.
       def patiently(deadline_ms = nil)
-        end_ms = nil
+        since_ms = nil
         begin
           result = yield
           @given_up = false
           result
-        rescue RelayUnreachable
-          end_ms ||= [(Silence.since_ms(socket) || Durations.now_ms) + @settings.relay_patience_ms, deadline_ms].compact.min
+        rescue RelayUnreachable => e
+          since_ms ||= Silence.since_ms(socket) || Durations.now_ms
+          end_ms = [since_ms + @settings.relay_patience_ms, deadline_ms].compact.min
           if @given_up || Durations.now_ms >= end_ms
             @given_up = true if deadline_ms.nil? || Durations.now_ms < deadline_ms
             raise
           end
+          @outage_log.no_relay(e, Durations.now_ms - since_ms)
           sleep RETRY_S
           retry
         end
@@ -107,6 +114,31 @@ module PuppetX
         false
       end
 
+      # @return [Array(Integer, String)] for how many milliseconds no server has answered the relay, and why
+      def outage
+        # The relay may need seconds to find out.
+        asked = Time.now
+        connected, since, error = status.values_at('connected', 'since', 'last_error')
+        return [0] if connected || since.nil? || error.to_h['code'] == 'UNAUTHENTICATED'
+
+        [((Time.now - [Time.iso8601(since), asked].min) * 1000).round, error.to_h['message'] || "no connection since #{since}"]
+      rescue RelayUnreachable
+        raise
+      rescue Failure
+        # A read reports it, as it does a refusal.
+        [0]
+      end
+
+      # For a read that waits for a restart or an election, but not for an outage that has already lasted longer.
+      # @param cached [Boolean] whether the relay's cache will do
+      # @yieldparam timeout_ms [Integer]
+      def after_reconnect(cached: false)
+        lasted_ms, reason = outage
+        raise Failure.new("the servers are not responding: #{reason}", code: 'UNAVAILABLE') if lasted_ms >= ASK_MS && !cached
+
+        yield((ASK_MS - lasted_ms).clamp(ASK_MS_MIN, ASK_MS))
+      end
+
       # @return [String, nil] why the servers refuse this relay, after a revocation for example
       def refusal
         error = status['last_error'].to_h
@@ -120,19 +152,18 @@ module PuppetX
       # @raise [Failure] `unanswered?` where the servers do not answer
       def future(key, cached: true, timeout_ms: ASK_MS)
         answer = get_json("/v1/futures/#{escape(key)}?timeout_ms=#{timeout_ms}", timeout_ms)
-        raise Failure.new('the servers are not responding', code: 'UNAVAILABLE') if answer['from'] == 'cache' && !cached
+        raise Failure.new('the relay has only a cached value', code: 'UNAVAILABLE') if answer['from'] == 'cache' && !cached
 
         answer['future']
       rescue Failure => e
         return nil if e.code == 'NOT_FOUND'
-        raise Failure.new("the servers are not responding: #{e.message}", code: 'UNAVAILABLE') if e.code == 'TIMED_OUT'
 
-        raise
+        raise read_failure(e)
       end
 
       # @return [Array<Hash>] all matching futures, without values
-      def list(pattern)
-        all_pages { |after| get_json("/v1/futures?pattern=#{escape(pattern)}&after=#{escape(after)}&limit=1000&timeout_ms=#{ASK_MS}", ASK_MS) }
+      def list(pattern, timeout_ms: ASK_MS)
+        all_pages { |after| get_json("/v1/futures?pattern=#{escape(pattern)}&after=#{escape(after)}&limit=1000&timeout_ms=#{timeout_ms}", timeout_ms) }
       end
 
       # @param body [Hash] `node`, whose permissions apply, its certificate's `extensions`, and `key` or `pattern`
@@ -150,13 +181,13 @@ module PuppetX
       def await(alternatives, timeout_ms, least_generation)
         body = { 'any_of' => alternatives, 'timeout_ms' => timeout_ms }
         body['least_generation'] = least_generation if least_generation
-        post('/v1/await', body, timeout_ms)['futures']
+        post_await(body)
       end
 
       # @param what [Hash] `pattern` or `any_of`
       # @return [Array<Hash>] all futures that have values when the number is reached
       def await_many(what, at_least, timeout_ms)
-        post('/v1/await', what.merge('at_least' => at_least, 'timeout_ms' => timeout_ms), timeout_ms)['futures']
+        post_await(what.merge('at_least' => at_least, 'timeout_ms' => timeout_ms))
       end
 
       # The first one that claims the key gets it.
@@ -168,6 +199,7 @@ module PuppetX
       # @return [Hash] `available`: indices; `rejected`: those of them that are rejected
       def available(alternatives, timeout_ms)
         post('/v1/available', { 'alternatives' => alternatives, 'timeout_ms' => timeout_ms }, timeout_ms)
+          .tap { |answer| @outage_log.still_waiting if timeout_ms.positive? && answer['available'].empty? }
       end
 
       def prefetch(keys)
@@ -212,14 +244,28 @@ module PuppetX
 
       private
 
+      def post_await(body)
+        post('/v1/await', body, body['timeout_ms'])['futures']
+      rescue Failure => e
+        @outage_log.still_waiting if no_answer?(e)
+        raise
+      end
+
       def all_pages
         pages = [yield('')]
         pages << yield(pages.last['next']) while pages.last['next']
         pages.flat_map { |page| page.fetch('futures') }
       rescue Failure => e
-        raise unless e.code == 'TIMED_OUT'
+        raise read_failure(e)
+      end
 
-        raise Failure.new("the servers are not responding: #{e.message}", code: 'UNAVAILABLE')
+      # A read waits for no value, so its timeout is an outage too.
+      def read_failure(failure)
+        no_answer?(failure) ? Failure.new("the servers are not responding: #{failure.message}", code: 'UNAVAILABLE') : failure
+      end
+
+      def no_answer?(failure)
+        %w[TIMED_OUT UNAVAILABLE].include?(failure.code) && !failure.is_a?(RelayUnreachable)
       end
 
       def post_if_supported(path, body, feature)

@@ -44,6 +44,13 @@ module PuppetX
         []
       end
 
+      # Puppet redacts only properties. Any other parameter, such as the `changes` of augeas, can affect all of them.
+      def futurestore_hide_diff(names)
+        own, others = names.partition { |name| self.class.attrtype(name) == :property }
+        (others.empty? ? own.filter_map { |name| parameter(name) } : properties).each { |property| property.sensitive = true }
+        self[:show_diff] = false if others.any? && self.class.attrtype(:show_diff) == :param
+      end
+
       private
 
       def set_parameters(*)

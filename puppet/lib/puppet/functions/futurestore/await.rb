@@ -12,7 +12,7 @@ Puppet::Functions.create_function(:'futurestore::await', Puppet::Functions::Inte
   # @param keys One key, or several for an array of their values. With `any`, the first value to arrive is returned.
   # @param options
   #   `timeout` (seconds, or '90s', '10m') starts when nothing else is left to do. `default`: the result after a timeout,
-  #   or if the future is rejected. `any`: one of the keys is enough. `least_generation`: earlier generations are ignored.
+  #   or if the future is rejected, but not in an outage. `any`: one of the keys is enough. `least_generation`: earlier generations are ignored.
   # @return [Any] a string, or data if the future is JSON
   dispatch :await do
     scope_param

@@ -9,7 +9,7 @@
 Puppet::Functions.create_function(:'futurestore::list', Puppet::Functions::InternalFunction) do
   # @param pattern The pattern.
   # @param options `at_least`: how many values are enough (default 1). `timeout`: how long to wait once nothing else is left to do.
-  #   `default`: the result after a timeout.
+  #   `default`: the result after a timeout, but not in an outage.
   # @return [Hash[String, Any]] the keys and their values, sorted by key
   dispatch :list do
     scope_param
