@@ -138,7 +138,10 @@ describe.skipIf(!puppetVersion)('a Puppet run with defaults', () => {
   test('keeps what the node has if the value is sealed for others', async () => {
     await start(1);
     await agents.add('b');
-    const sealed = await agents.apply('b', "futurestore_value { 'shared/a': value => 'secret', sealed_for => ['b'] }").ended;
+    const sealed = await agents.apply(
+      'b',
+      "futurestore_value { 'shared/a': value => 'secret', sealed_for => ['b'] }",
+    ).ended;
     expect(sealed.code, sealed.output).toBe(2);
     const contents = { await: calls(0)['await'] ?? '' };
     expectKept((await apply(contents).ended).output, contents, /cannot open the value of shared\/a/);
