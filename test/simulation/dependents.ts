@@ -4,6 +4,7 @@
  * other wait, or the round never ends.
  */
 import { FuturestoreError } from '../../src/client/index.ts';
+import type { WaitingRecord } from '../../src/protocol/waiting/index.ts';
 import type { Plan } from './plan.ts';
 import { pause, startProgram, surely, type Program, type ProgramWorld } from './programs.ts';
 import { Random } from './random.ts';
@@ -90,6 +91,7 @@ export class Dependents {
   #last = 0;
   /** Nobody begins a later one. */
   #quiet = false;
+  #records = 0;
 
   constructor(world: ProgramWorld) {
     this.#world = world;
@@ -138,6 +140,41 @@ export class Dependents {
     }
   }
 
+  /** The option `blocking` knows no defaults, so this writes its own waiting records, as a Puppet run does. */
+  async #awaitWithDefault(
+    { client, life }: Pick<Program, 'client' | 'life'>,
+    sets: readonly (readonly string[])[],
+    owes: readonly string[],
+  ): Promise<void> {
+    const { time } = this.#world;
+    const record: WaitingRecord = {
+      waits: [{ kind: 'sets', sets, hasDefault: true }],
+      owes: owes.map((key) => ({ key })),
+    };
+    const stop = new AbortController();
+    const answer = client.await({ anyOf: sets }, { signal: stop.signal });
+    const answered = answer.then(
+      () => 'answered' as const,
+      () => 'answered' as const,
+    );
+    for (;;) {
+      const announced = await client
+        .announceWait(`record-${(this.#records += 1)}`, record)
+        .catch((error: unknown) => {
+          if (!(error instanceof FuturestoreError) || error.code === 'INVALID_ARGUMENT') throw error;
+          return undefined;
+        });
+      // A record can be lost with the session, so it is written again from time to time.
+      const ends = [answered, pause(time, life, announced === undefined ? 200 : 5000)];
+      const end = await Promise.race(announced === undefined ? ends : [...ends, announced.verdict]);
+      await announced?.withdraw();
+      if (end === 'answered') return void (await answer);
+      if (typeof end !== 'object') continue;
+      stop.abort();
+      throw new FuturestoreError('CIRCULAR_WAIT', end.message);
+    }
+  }
+
   async #take(number: number, round: number, { client, life }: Program): Promise<void> {
     const { plan, operations, trace, fail } = this.#world;
     const parts = partsOf(plan, round);
@@ -150,14 +187,11 @@ export class Dependents {
     let failure: string | undefined;
     if (part.needs.length > 0) {
       const keys = part.needs.map((other) => keyOf(other, round));
-      // The library has no defaults of its own, but copies these fields into the record's wait.
-      const blocking = {
-        what: `dependent ${number}`,
-        owes: part.isLate ? [key] : [],
-        hasDefault: part.hasDefault,
-      };
+      const sets = part.any ? keys.map((one) => [one]) : [keys];
+      const owes = part.isLate ? [key] : [];
       try {
-        await client.await({ anyOf: part.any ? keys : [keys] }, { blocking });
+        if (part.hasDefault === true) await this.#awaitWithDefault({ client, life }, sets, owes);
+        else await client.await({ anyOf: sets }, { blocking: { what: `dependent ${number}`, owes } });
       } catch (error) {
         if (!(error instanceof FuturestoreError)) throw error;
         failure = error.code;
