@@ -190,6 +190,16 @@ describe.skipIf(!canRun)(`compilations with Puppet ${puppetVersion}`, () => {
       expect(await digest('', exportsOf('web1'), exportsOf('web1', 'web2'))).not.toBe(both);
     });
 
+    test('a first catalog that is compiled twice, to check an early await, leaves one draft', async () => {
+      const fresh = new RubyCompiler(site.directory, relay.socket);
+      onTestFinished(() => fresh.close());
+      const manifest = `$early = Deferred('futurestore::await', ['shared/x'])\n${consumer}`;
+      const { catalog } = await fresh.compile(manifest, { ...on, puppetDb });
+      expect(await takeDrafts()).toMatchObject([
+        { key: `reruns/drafts/lb/${catalog?.catalog_uuid}`, complete: true, inputs: [{}, {}] },
+      ]);
+    });
+
     test("a process's first compilation is recorded even if it fails, and reports queries that came too early", async () => {
       const fresh = new RubyCompiler(site.directory, relay.socket);
       onTestFinished(() => fresh.close());

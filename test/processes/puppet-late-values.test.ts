@@ -74,9 +74,10 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
       listed { "$d/related": lines => 'x', follows => await('first'), notifies => await('second') }
       exec { 'second': command => "printf x >> $d/notified", refreshonly => true }
       listed { "$d/skipped": lines => 'x', follows => await('broken'); "$d/overtaken": lines => 'x', notifies => await('first') }
-      futurestore_value { 'nodes/a/out/peer': value => 'me' }
+      futurestore_value { 'nodes/a/out/peer': value => 'me', publish_first => true }
       file { "$d/peers": content => Deferred('futurestore::await', ['nodes/a/out/peer']) }
-      concat { "$d/plain": } -> exec { "printf x >> $d/migrations": }
+      class plain { concat { "$d/plain": } -> exec { "printf x >> $d/migrations": } }
+      include plain
       concat::fragment { 'plain': target => "$d/plain", content => 'x' }`).ended;
     const expected = { ran: 'x', related: 'x refreshed', notified: 'x', peers: 'me', migrations: 'x' };
     expect(node.files('skipped', 'overtaken', ...Object.keys(expected)), output).toEqual(expected);
@@ -184,8 +185,8 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
       concat { "$d/concat": } concat::fragment { 'secret': target => "$d/concat", content => await('secret') }
       typed { "$d/typed": word => await('secret') }
       listed { "$d/list": lines => ['é', await('secret')] }
-      exec { 'echo "é $P"; false': environment => [Deferred('sprintf', ['P=%s', await('secret')])] }
-      exec { 'true': cwd => Deferred('sprintf', ['/%s', await('secret')]) }
+      class echo { exec { 'echo "é $P"; false': environment => [Deferred('sprintf', ['P=%s', await('secret')])] } } include echo
+      class cwd { exec { 'true': cwd => Deferred('sprintf', ['/%s', await('secret')]) } } include cwd
       futurestore_value { 'nodes/a/out/copy': value => { 'password' => await('secret') } }
       futurestore_value { 'nodes/a/out/reason': ensure => rejected, reason => await('secret') }`,
       '--show_diff',
@@ -223,7 +224,7 @@ describe.skipIf(!hasConcat)('futures in any parameter', () => {
          "$d/wrapped": content => Deferred('tested::sealed', [await('host')]);
        }
        concat { "$d/concat": } concat::fragment { 'url': target => "$d/concat", content => url(await('host')) }
-       exec { 'echo $P; false': environment => [Deferred('sprintf', ['P=%s', url(await('host'))])] }
+       class echo { exec { 'echo $P; false': environment => [Deferred('sprintf', ['P=%s', url(await('host'))])] } } include echo
        futurestore_value { 'nodes/a/out/url': value => url(await('host')) }
        futurestore_value { 'nodes/a/out/password': value => Deferred('tested::secret') }`,
       '--show_diff',

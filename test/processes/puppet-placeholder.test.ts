@@ -47,7 +47,7 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       concat::fragment { 'a': target => "$d/concat", content => inline_template('é %s <%= @v4 %> [<%= @v6 %>] <%= @v4 %>') }
       listed { "$d/list": lines => [$host, "\${host}:\${ph('port')}", ph('none', { 'timeout' => 0, default => 'spare' })] }
       file { "$d/upper": content => Deferred('upcase', [$host]); "$d/secret": content => Sensitive("hunter2@$host") }
-      file { "$d/any": content => futurestore::placeholder(['shared/none', 'shared/host'], { 'any' => true }) }
+      file { "$d/any": content => futurestore::placeholder(['shared/none', 'shared/host'], { 'any' => true, 'type' => 'host' }) }
       exec { 'command': command => "printf $v4 >> $d/command", creates => "$d/command" }
       file { "$d/else": content => 'x' }`);
     const noop = await node.agents.apply('a', manifest, { args: ['--noop'] }).ended;
@@ -487,22 +487,6 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       `$p = 'Future000000ghjklmnp+qrstvwxz/AAAA==' notify { n: message => inline_template('<%= ${code} %>') }`,
     );
     expect(node.read('count')).toBe('x');
-  });
-
-  test('the node warns once of each word whose value has a dot or a capital, and still uses the value', async () => {
-    await node.publish({ dot: 'db1.example.org', capital: 'DB1', plain: 'db-1', typed: 'DB1.example.org' });
-    const { code, output } = await node.apply(`${prelude}
-      $all = [ph(dot), ph(dot), ph(capital), ph(plain), ph(typed, { 'type' => host }), ph(typed, { 'type' => token }),
-        ph(none, { 'timeout' => 0, 'default' => 'a.b' })]
-      file { "$d/all": content => $all.join(' ') }`).ended;
-    expect([code, node.read('all')], output).toEqual([
-      2,
-      'db1.example.org db1.example.org DB1 db-1 DB1.example.org DB1.example.org a.b',
-    ]);
-    const warned = output.matchAll(
-      /^Warning: the placeholder for shared\/(\w+) is a word.*'type' => 'host'/gm,
-    );
-    expect([...warned].map(([, name = '']) => name).sort()).toEqual(['capital', 'dot', 'none']);
   });
 
   // Promise: puppet-secrets

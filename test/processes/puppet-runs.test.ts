@@ -83,6 +83,8 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     const { code, output } = await agents.apply(
       'a',
       `$host = ${host}
+       include faulty
+       class faulty {
        ${file('a', 'text', '"http://${host}/"')}
        ${file('a', 'template', "inline_template('<%= @host %>')")}
        ${file('a', 'argument', 'Deferred(\'sprintf\', ["%s at ${host}", 5])')}
@@ -90,9 +92,11 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
        ${file('a', 'data', awaiting('nodes/b/out/data'))}
        ${file('a', 'list', awaiting('nodes/b/out/list'))}
        notify { "on \${host}": }
-       futurestore_value { 'nodes/a/out/url': value => "http://\${host}/" }
-       exec { 'check': command => '/bin/true', unless => Deferred('sprintf', ['/bin/test -e %s', $host]) }
        strict { 'refused': word => ${password} }
+       }
+       class url { futurestore_value { 'nodes/a/out/url': value => "http://\${host}/" } }
+       include url
+       exec { 'check': command => '/bin/true', unless => Deferred('sprintf', ['/bin/test -e %s', $host]) }
        notify { 'fragment': message => $host }
        collector { '${work('a', 'collected')}': parts => 'fragment', before => Notify['fragment'] }
        exec { 'environment': provider => shell, command => 'echo $A $HOST > ${work('a', 'environment')}',
@@ -446,11 +450,12 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
       `notify { 'changed': } ~> futurestore_turn { 'quoted': }
        ~> exec { 'quoted': command => '/bin/true', cwd => ${hidden} }
        -> futurestore_value { 'nodes/c/out/quoted': value => 'x' }
-       exec { '/bin/true': cwd => Sensitive('/${secret}') }
+       class literal { exec { '/bin/true': cwd => Sensitive('/${secret}') } }
        strict { 'literal': word => Sensitive('${secret}'), loglevel => ${awaiting('nodes/b/out/level')} }
-       exec { 'open': command => '/bin/true', cwd => ${awaiting('nodes/b/out/nowhere')} }
+       class open { exec { 'open': command => '/bin/true', cwd => ${awaiting('nodes/b/out/nowhere')} } }
        ${file('c', 'late', late)}
-       futurestore_value { 'nodes/c/out/false': command => '/bin/false', sensitive => true }`,
+       class publisher { futurestore_value { 'nodes/c/out/false': command => '/bin/false', sensitive => true } }
+       include literal, open, publisher`,
     ).ended;
     const outcome = textOf(await admin.await('nodes/c/run'));
     const rejected = await admin.get('nodes/c/out/quoted');

@@ -117,33 +117,6 @@ describe.skipIf(!puppetVersion)(`values of Puppet ${puppetVersion}`, () => {
     expect(output).toMatch(/acquired the turn[^]*restart\][^]*released the turn[^]*Notify\[base\]/);
   });
 
-  test('a publisher without a relationship overtakes a waiting resource, and the log names require', async () => {
-    const run = agents.apply(
-      'a',
-      `Futurestore_value { value => 'x' }
-       class base { notify { 'key': } }
-       class announce { futurestore_value { 'nodes/a/out/in-ordered-class': } }
-       class app {
-         futurestore_value { 'nodes/a/out/earlier': }
-         notify { 'config': message => ${awaiting('shared/peer')} }
-         futurestore_value {
-           'nodes/a/out/loose': ;
-           'nodes/a/out/loose-first': publish_first => true;
-           'nodes/a/out/required': require => Notify['key'];
-           'nodes/a/out/before': before => Notify['config'];
-         }
-       }
-       include base, app, announce
-       Class['base'] -> Class['app', 'announce']`,
-    );
-    await eventually('all values are published', async () => run.output().includes('in-ordered-class]'));
-    await admin.resolve('shared/peer', 'x');
-    const { code, output } = await run.ended;
-    expect(code, output).toBe(2);
-    const notices = output.matchAll(/([\w-]+)\]: published before .* add require => Notify\['config'\]/g);
-    expect([...notices].map(([, title]) => title)).toEqual(['loose-first', 'loose']);
-  });
-
   test('a bad output of a command does not stay, and a changed definition is published again', async () => {
     await admin.resolve('nodes/a/out/was-empty', '');
     const manifest = (isNew: boolean): string => `futurestore_value {

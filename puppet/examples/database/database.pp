@@ -9,7 +9,7 @@ Exec { path => $facts['path'], provider => shell }
 file { "${dir}/database.py": ensure => file, source => "${facts['example_source']}/database.py" }
 
 exec { 'make the password':
-  command => "umask 077; openssl rand -hex 12 > ${dir}/password",
+  command => "umask 077; password=$(openssl rand -hex 12) && printf %s \$password > ${dir}/password",
   creates => "${dir}/password",
 }
 
@@ -32,7 +32,7 @@ futurestore_value {
   "nodes/${node}/out/database/host": value => '127.0.0.1', publish_first => true;
   "nodes/${node}/out/database/port": value => $port, publish_first => true;
   "nodes/${node}/out/database/password":
-    command => "cat ${dir}/password", sensitive => true, require => Exec['make the password'];
+    source => "${dir}/password", sensitive => true, require => Exec['make the password'];
 }
 
 futurestore_value { "nodes/${node}/out/database/ready": value => true, require => Exec['start the database'] }

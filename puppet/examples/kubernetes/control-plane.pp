@@ -11,10 +11,16 @@ exec { 'make the certificate':
   creates => "${dir}/api.crt",
 }
 
+-> exec { 'hash the key':
+  command  => "openssl x509 -in ${dir}/api.crt -pubkey -noout | openssl pkey -pubin -outform der | openssl dgst -sha256 -binary | openssl base64 -A > ${dir}/key-hash",
+  creates  => "${dir}/key-hash",
+  provider => shell,
+}
+
 file { "${dir}/api.py": ensure => file, source => "${facts['example_source']}/api.py" }
 
 exec { 'make the join token':
-  command => "umask 077; openssl rand -hex 16 > ${dir}/token",
+  command => "umask 077; token=$(openssl rand -hex 16) && printf %s \$token > ${dir}/token",
   creates => "${dir}/token",
   provider => shell,
 }
@@ -23,15 +29,12 @@ exec { 'start the API':
   command  => "setsid python3 ${dir}/api.py ${dir} ${port} >${dir}/api.log 2>&1 & echo $! >${dir}/api.pid; for i in $(seq 100); do curl -sk https://127.0.0.1:${port}/healthz && break; sleep 0.1; done",
   unless   => "kill -0 $(cat ${dir}/api.pid)",
   provider => shell,
-  require  => [Exec['make the certificate'], Exec['make the join token'], File["${dir}/api.py"]],
+  require  => [Exec['hash the key'], Exec['make the join token'], File["${dir}/api.py"]],
 }
 
 futurestore_value {
   default: require => Exec['start the API'];
   "nodes/${node}/out/join/endpoint": value => "127.0.0.1:${port}";
-  "nodes/${node}/out/join/token":
-    command => "cat ${dir}/token", sensitive => true, ttl => '2h';
-  "nodes/${node}/out/join/key-hash":
-    command   => "openssl x509 -in ${dir}/api.crt -pubkey -noout | openssl pkey -pubin -outform der | openssl dgst -sha256 -binary | base64",
-    sensitive => true, ttl => '2h';
+  "nodes/${node}/out/join/token": source => "${dir}/token", sensitive => true, ttl => '2h';
+  "nodes/${node}/out/join/key-hash": source => "${dir}/key-hash", sensitive => true, ttl => '2h';
 }

@@ -20,7 +20,7 @@ class shop::database (Array[String] $clients = ['app1', 'app2']) {
   -> postgresql::server::role { 'shop': }
   -> postgresql::server::database { 'shop': owner => 'shop' }
   -> exec { 'set a random password':
-    command  => 'openssl rand -hex 16 >new && echo "ALTER ROLE shop PASSWORD \'$(cat new)\'" | psql -v ON_ERROR_STOP=1 && mv new password',
+    command  => 'new=$(openssl rand -hex 16) && printf %s $new >new && echo "ALTER ROLE shop PASSWORD \'$new\'" | psql -v ON_ERROR_STOP=1 && mv new password',
     provider => shell,
     user     => 'postgres',
     umask    => '077',
@@ -29,6 +29,6 @@ class shop::database (Array[String] $clients = ['app1', 'app2']) {
   }
   -> futurestore_value {
     "${out}/address": value => $facts['networking']['ip'];
-    "${out}/password": command => 'cat /var/lib/postgresql/password', sensitive => true;
+    "${out}/password": source => '/var/lib/postgresql/password', sensitive => true;
   }
 }

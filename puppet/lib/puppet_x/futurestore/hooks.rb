@@ -3,6 +3,7 @@
 require 'English'
 require 'puppet'
 require_relative 'compile_checks'
+require_relative 'cached_catalog'
 require_relative 'graph'
 require_relative 'known_puppet'
 require_relative 'messages'
@@ -89,7 +90,8 @@ module PuppetX
             Place.new(Puppet::Transaction, Transaction,
                       { evaluate: 0, eval_resource: 1..2, resolve_resource: 1, skip?: 1, skip_tags?: 1, missing_tags?: 1, scheduled?: 1 }),
             Place.new(Puppet::Graph::RelationshipGraph, Graph,
-                      { traverse: 0..1, finish: 1, blockers: 0, next_resource: 0, enqueue: 1, direct_dependencies_of: 1, resource_priority: 1 },
+                      { traverse: 0..1, finish: 1, blockers: 0, next_resource: 0, enqueue: 1, direct_dependencies_of: 1, resource_priority: 1,
+                        add_relationship: 2..3, add_vertex: 1..2 },
                       %i[@done @prioritizer]) { |graph| graph.new(nil) },
             Place.new(Puppet::Transaction, Prefetch, { prefetch: 2, prefetched_providers: 0 }),
             Place.new(Puppet::Transaction::AdditionalResourceGenerator, Generated::Generator,
@@ -108,6 +110,7 @@ module PuppetX
           [
             Place.new(Puppet::Transaction::EventManager, Restarts::Events,
                       { queue_events_for_resource: 4, process_events: 1, dequeue_events_for_resource: 2 }),
+            Place.new(Puppet::Configurer, CachedCatalog::Configurer, { retrieve_catalog: 2, apply_catalog: 2 }),
             Place.new(Puppet::Type, Messages::Sensitive, { set_sensitive_parameters: 1 })
           ]
         end

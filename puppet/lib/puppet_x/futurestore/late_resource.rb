@@ -76,7 +76,7 @@ module PuppetX
         @places = Deferreds.in_value(declared.parameters)
         @resource = type.allocate.extend(StandIn)
         @resource.futurestore_late = self
-        @open, @keys, @secrets, @secret_names = Array.new(4) { [] }
+        @open, @keys, @secrets, @secret_names, @hidden_names = Array.new(5) { [] }
         @assigned = {}
         @errors = {}
         sketch
@@ -126,6 +126,15 @@ module PuppetX
       def conceal(value)
         @secret_names |= [@resolving_name]
         @secrets |= Secrets.texts(value)
+      end
+
+      # The parameter that is being resolved lacks a future's value, so what the node has in its place may be a secret.
+      def hide_diff
+        @hidden_names |= [@resolving_name]
+      end
+
+      def diff_hidden?
+        secret? || @hidden_names.any?
       end
 
       # Sets a parameter of the stand-in. If that takes a missing value, the parameter is left open too.
@@ -213,6 +222,7 @@ module PuppetX
         values = Secrets.hiding([self]) { @names.to_h { |name| [name, resolve(name)] } }
         check(values)
         secret? ? Secrets.muted { build_with_secrets(values) } : build(values, @declared.sensitive_parameters)
+        @resource.futurestore_hide_diff(@hidden_names)
         nil
       rescue Failure => e
         e

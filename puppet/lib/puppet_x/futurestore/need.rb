@@ -190,7 +190,7 @@ module PuppetX
       # @yieldparam futures [Array<Hash>] the futures, to be checked before their values are used
       # @raise [Failure]
       def value(relay, &check)
-        value_or_default(relay, &check).tap { |value| PlaceholderType.warn_of_lost_changes(@placeholder_type, to_s, value) }
+        value_or_default(relay, &check)
       end
 
       # @return [Array<Hash>] the futures

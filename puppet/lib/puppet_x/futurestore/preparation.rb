@@ -93,7 +93,7 @@ module PuppetX
 
       # What a resource generates from a secret is secret too. Puppet and older versions of concat would show its diff.
       def pass_secrets(parent, children)
-        secret = holders(parent).select(&:secret?)
+        secret = holders(parent).select(&:diff_hidden?)
         return if secret.empty?
 
         children.each do |child|

@@ -92,6 +92,19 @@ module PuppetX
         first && @transaction.report.resource_statuses[first.to_s]
       end
 
+      # Rejects the keys of the publishers that have failed or were skipped so far. The run may be about to wait for a node that needs one.
+      def break_failed
+        @owed.delete_if do |key, (publisher, generation)|
+          failed = publisher && culprit(publisher)
+          next false if failed.nil? || @run.unanswered?(failed.resource)
+
+          break_promise(key, publisher, generation, nil)
+          true
+        end
+      rescue RelayUnreachable => e
+        Puppet.debug { "Futurestore: #{e.message}" }
+      end
+
       # @param cause [Exception, nil] what ended the run early
       def keep_or_break(cause)
         @owed.each { |key, (publisher, generation)| break_promise(key, publisher, generation, cause) }

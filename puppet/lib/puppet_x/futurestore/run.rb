@@ -177,7 +177,7 @@ module PuppetX
         return @awaits if defined?(@awaits)
 
         @awaits = @preparation.late.any? ||
-                  @transaction.catalog.resources.any? { |one| %i[futurestore_turn futurestore_wait].include?(one.type) }
+                  @transaction.catalog.resources.any? { |one| one.type == :futurestore_turn || one.respond_to?(:futurestore_need?) }
       end
 
       # Whether the catalog has anything to do with futures.

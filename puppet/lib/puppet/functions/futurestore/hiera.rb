@@ -21,7 +21,7 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
     param 'Puppet::LookupContext', :context
   end
 
-  def hiera(options, _context)
+  def hiera(options, context)
     require_relative '../../../puppet_x/futurestore/observer' unless defined?(PuppetX::Futurestore::Observer)
     require_relative '../../../puppet_x/futurestore/compiler_relay' unless defined?(PuppetX::Futurestore::CompilerRelay)
     require_relative '../../../puppet_x/futurestore/hiera_text' unless defined?(PuppetX::Futurestore::HieraText)
@@ -32,6 +32,7 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
     inputs.key(options['uri'], future)
     return {} unless future && future['state'] == 'resolved'
 
+    refuse_secret_of_another_node(options['uri'], context) if future['sensitive']
     data = PuppetX::Futurestore::Values.to_puppet(future)
     raise Puppet::DataBinding::LookupError, "#{options['uri']} is not a hash, so it cannot be used as a Hiera level" unless data.is_a?(Hash)
 
@@ -39,6 +40,15 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
     text.escaped(text.protect(options['uri'], data.slice(*options['keys'])))
   rescue PuppetX::Futurestore::Failure => e
     raise Puppet::DataBinding::LookupError, "Hiera cannot read #{options['uri']}: #{e.message}"
+  end
+
+  # The Puppet server reads a level with its own permissions, and not with the node's.
+  def refuse_secret_of_another_node(key, context)
+    publisher = key[%r{\Anodes/([^/]+)/out/}, 1]
+    return if publisher.nil? || publisher == context.interpolate('%{trusted.certname}')
+
+    raise Puppet::DataBinding::LookupError,
+          "#{key} is a sensitive value of another node, so it cannot be a Hiera level: give this node sealed_for or a rule, and read it with a Deferred"
   end
 
   def wrong_options(_options, _context)
