@@ -93,8 +93,11 @@ test.for<Edition>(['Debian', 'current'])(
       ).ended;
 
     const token = await apply('shop', `futurestore::placeholder('${key}', { 'type' => 'token' })`);
+    // Debian's release first tests whether the password is already a hash.
     expect(token.output).toMatch(
-      /^Error: .*computed from the placeholder for shared\/db\/password.*Postgresql_psql/m,
+      edition === 'Debian'
+        ? /^Error: .*the placeholder for shared\/db\/password is compared/m
+        : /^Error: .*computed from the placeholder for shared\/db\/password.*Postgresql_psql/m,
     );
     expect([token.code, postgres.roles()]).toEqual([1, expect.not.stringContaining('shop')]);
 

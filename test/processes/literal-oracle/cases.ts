@@ -73,10 +73,11 @@ export const manifestOf = (
 ): string =>
   [
     common,
+    // Within one class, a failed wait would skip the services and execs of later cases.
     ...cases.map(
       (one) =>
-        `with(${futures.get(one)?.expression ?? literal(one.value)}) |$value| { ${one.code} }` +
-        ` notify { 'after ${one.id}': require => ${one.before} }`,
+        `class ${one.id} { with(${futures.get(one)?.expression ?? literal(one.value)}) |$value| { ${one.code} }` +
+        ` notify { 'after ${one.id}': require => ${one.before} } } include ${one.id}`,
     ),
     `notify { '${lastResource}': }`,
   ].join('\n');
