@@ -515,9 +515,10 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       }
       concat { "$d/concat": ensure_newline => true }
       concat::fragment { 'a': target => "$d/concat", content => 'first'; 'b': target => "$d/concat", content => "key $key" }
-      exec { 'join': command => "echo $key | tee $d/command; false", logoutput => true }
+      class join { exec { 'join': command => "echo $key | tee $d/command; false", logoutput => true } }
       notify { 'shown': message => "key $key" }
-      futurestore_value { 'nodes/a/out/join': value => "join --token $key" }`,
+      class publish { futurestore_value { 'nodes/a/out/join': value => "join --token $key" } }
+      include join, publish`,
       '--show_diff',
       '--debug',
     ).ended;
