@@ -129,6 +129,7 @@ describe.skipIf(!hasConcat)('the checks of a compilation', () => {
       'if $await { 1 }': 1,
       '"http://${host}/" == "https://web1/" or "http://${host}" == "ftp://${word}"': false,
       '"http://${host}" =~ /^https/': false,
+      '$host =~ /\\s/ or $host =~ /["\']/ or $word =~ /^\\s*$/': false,
       'if "http://${host}/" =~ /^(\\w+):/ { $1 }': 'http',
       '"${host}\\n" =~ /\\n\\z/ and "://" in "http://${host}"': true,
       '{ $host => 1 }[$host]': 1,

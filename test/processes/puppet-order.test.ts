@@ -230,6 +230,28 @@ describe.skipIf(!puppetVersion)(`the order of Puppet ${puppetVersion}`, () => {
     expect(applied).toEqual(['', 'earlier prepare script run last']);
   });
 
+  test("the relay's service, and what it requires, stay behind no wait", async () => {
+    const applied = await withLate(
+      'shared/relayed',
+      `notify { 'config': message => await('shared/relayed') }
+       exec { 'install': } -> service { 'futurestore-relay': }
+       exec { 'held': }`,
+    );
+    expect(applied).toEqual(['install futurestore-relay', 'config held']);
+  });
+
+  test("a default or a pattern that goes without the node's own later value says how to get it", async () => {
+    await admin.resolve('nodes/b/out/peer', 'x');
+    const output = await apply(
+      `class own { notify { 'own': message => await('nodes/a/out/default', { 'default' => 'x' }) } futurestore_value { 'nodes/a/out/default': } }
+       class peers { notify { 'peers': message => Deferred('futurestore::list', ['nodes/*/out/peer']) } futurestore_value { 'nodes/a/out/peer': } }
+       include own, peers`,
+      2,
+    );
+    for (const name of ['own', 'peers'])
+      expect(output).toContain(`only after Notify[${name}]: set publish_first => true`);
+  });
+
   test('a wait that tags or noop leave out holds nothing', async () => {
     const manifest = `notify { ['one', 'two']: message => await('shared/never') } exec { 'tagged': tag => 'only' }`;
     expect(sequence(await apply(manifest, 2, ['--tags', 'only']))).toBe('tagged');

@@ -36,6 +36,8 @@ describe.skipIf(!puppetVersion)(`publishers of Puppet ${puppetVersion}`, () => {
   /** Its command counts its runs, and prints the password. */
   const publisher = (name: string, more = ''): string =>
     `futurestore_value { '${keyOf(name)}': command => 'printf x >> ${work(name)}; cat ${work('password')}', ${more} }\n`;
+  const retitled = (name: string): string =>
+    publisher(name, `key => '${keyOf(name)}'`).replace(keyOf(name), 'other');
   const runsOf = (name: string): number => (existsSync(work(name)) ? readFileSync(work(name)).length : 0);
   const setPassword = (password: string): void => writeFileSync(work('password'), password);
   const deletion = (name: string): string => `run 'futurestore delete ${keyOf(name)}'`;
@@ -100,8 +102,12 @@ describe.skipIf(!puppetVersion)(`publishers of Puppet ${puppetVersion}`, () => {
 
   test('a record of version 0.5 covers the stored value, so an upgrade runs no command', async () => {
     setPassword('first');
-    await apply(publisher('upgraded'), 2);
-    const record = readFileSync(stateFile(), 'utf8');
+    await apply(retitled('upgraded'), 2);
+    const key = keyOf('upgraded');
+    const record = readFileSync(stateFile(), 'utf8').replace(
+      `futurestore ${key}:`,
+      `Futurestore_value[${key}]:`,
+    );
     const older = record.replaceAll(/^ {4}outputs:\n(?: {4}- .*\n)+ {4}generation: \d+\n/gm, '');
     expect([record.includes('outputs'), older.includes('outputs')]).toEqual([true, false]);
     writeFileSync(stateFile(), older);
@@ -111,6 +117,15 @@ describe.skipIf(!puppetVersion)(`publishers of Puppet ${puppetVersion}`, () => {
     // From then on, the record identifies the value.
     await admin.resolve(keyOf('upgraded'), 'another', { supersede: true });
     await apply(publisher('upgraded'), 4);
+  });
+
+  test("the record survives a new title, and Puppet's pruning of resources that it no longer sees", async () => {
+    setPassword('first');
+    await apply(publisher('kept'), 2);
+    setPassword('second');
+    await apply('', 0, '--statettl', '1');
+    await apply(retitled('kept'), 0);
+    expect(runsOf('kept')).toBe(1);
   });
 
   test('the record survives a run that is killed after publishing', async () => {

@@ -115,7 +115,13 @@ module PuppetX
       def keeps_order?(resource)
         return !prerequisite?(resource) && !PublishFirst.enabled?(@run, resource) if resource.type == :futurestore_value
 
-        %i[service exec].include?(resource.type) && !@run.turns.check?(resource)
+        %i[service exec].include?(resource.type) && !@run.turns.check?(resource) && !for_relay.include?(resource)
+      end
+
+      # No wait ends without the relay.
+      # @return [Set<Puppet::Type>] its service, and what that requires
+      def for_relay
+        @for_relay ||= catalog.resource(:service, Run::RELAY_SERVICE)&.then { |relay| @gates.required_by(relay) } || NONE
       end
 
       # Whether the manifest says what the publisher depends on. Only an automatic relationship has the event NONE.

@@ -66,12 +66,19 @@ module PuppetX
         fields['state'] == 'resolved' && !fields['outputs']
       end
 
+      # Version 0.5 keeps the record in the resource's entry, which a new title would lose.
       def fields
-        Puppet::Util::Storage.cache(@resource)[:futurestore_published] || {}
+        Puppet::Util::Storage.cache(@resource)[:futurestore_published] || entry[:futurestore_published] || {}
       end
 
       def fields=(record)
-        Puppet::Util::Storage.cache(@resource)[:futurestore_published] = record
+        Puppet::Util::Storage.cache(@resource).delete(:futurestore_published)
+        # Puppet prunes an entry `statettl` after it was checked. A command's record must last as long as its value.
+        entry.replace({ futurestore_published: record, checked: (Time.now unless @resource[:command]) }.compact)
+      end
+
+      def entry
+        Puppet::Util::Storage.cache("futurestore #{@resource[:key]}")
       end
     end
   end

@@ -17,6 +17,9 @@ module PuppetX
       CHARACTERS = { 'word' => /[\w-]/, 'host' => /[\w.-]/, 'token' => %r{[\w.+/=:-]}, 'ipv4' => /[\d.]/, 'ipv6' => /[\h:.]/ }.freeze
       # Plain characters at the start of a regular expression, which each match must have.
       LITERAL = /\A(\^|\\A)?((?:(?:[^\\.^$|?*+()\[\]{}]|\\[^A-Za-z\d])(?![?*{]))+)/.freeze
+      # Modules validate with these: "has it a forbidden character?", and "is it blank?", which no value is.
+      ONE_CLASS = /\A(?:\\[sWD]|\[[^\[\]]+\])\+?\z/.freeze
+      BLANK = /\A(?:\^|\\A)(?:\\s[*+])?(?:\$|\\[zZ])\z/.freeze
       # With these, a match depends on the text beside it.
       LOOKING = /\(\?<?[=!]|\\[bBK]/.freeze
 
@@ -64,6 +67,9 @@ module PuppetX
       end
 
       def may_match?(regexp)
+        return false if regexp.source.match?(BLANK)
+        return (33..126).map(&:chr).grep(regexp).any?(Regexp.union(CHARACTERS.values_at(*@types))) if regexp.source.match?(ONE_CLASS)
+
         anchor, literal = LITERAL.match(regexp.source)&.captures
         return true if literal.nil? || regexp.source.include?('|') || regexp.options.anybits?(Regexp::EXTENDED)
 

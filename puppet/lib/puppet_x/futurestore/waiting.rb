@@ -34,6 +34,10 @@ module PuppetX
           @run.preparation.needs_of(resource).grep(Need).each do |need|
             later = later_key(need, resource, owed)
             need.give_up(own_deadlock(resource, later, owed[later])) if later
+            # A default would hide the cause, and a pattern may get enough values from other nodes.
+            [*(later if need.default?), *later_matches(need, resource, owed)].each do |key|
+              resource.warning(own_deadlock(resource, key, owed[key])) if @run.manifest_order.advice(owed[key], [resource])
+            end
           end
         end
       end
@@ -92,10 +96,23 @@ module PuppetX
       def later_key(need, resource, owed)
         return if need.is_a?(ManyNeed) || need.keys.none? { |key| owed.key?(key) }
 
-        graph = @run.transaction.relationship_graph
-        late = need.keys.select { |key| owed.key?(key) && (graph.futurestore_reach([owed[key]], :in) << owed[key]).include?(resource) }
+        late = need.keys.select { |key| owed.key?(key) && after?(owed[key], resource) }
         found = need.alternatives.map { |keys| (keys & late).first }
         found.first if found.all?
+      end
+
+      # @return [Array<String>] the keys that would count for the need, but are published only after the resource
+      def later_matches(need, resource, owed)
+        return [] unless need.is_a?(ManyNeed)
+
+        globs = need.keys.map { |pattern| pattern.sub(/\*\*\z/, '**/*') }
+        owed.keys.select do |key|
+          globs.any? { |glob| File.fnmatch?(glob, key, File::FNM_PATHNAME | File::FNM_DOTMATCH) } && after?(owed[key], resource)
+        end
+      end
+
+      def after?(publisher, resource)
+        (@run.transaction.relationship_graph.futurestore_reach([publisher], :in) << publisher).include?(resource)
       end
 
       def own_deadlock(resource, key, publisher)
