@@ -229,7 +229,7 @@ describe('through the relay', () => {
     await eventually('somebody waits for the next generation', () => site.server.status().waits === 1);
     for (const way of ['relay', 'direct'] as const)
       expect((await command(way, ['waits'])).stdout).toContain(
-        `${key} is sealed for web9; db1 must run again to add readers\n`,
+        `${key} is sealed for web9; db1 must run again to add readers or their new keys\n`,
       );
     await client.resolve(certificateKey('web1'), site.agent.cert);
     await client.resolve(key, 'a secret', { ...sealed, sealedFor: ['web1', 'web9'] });
