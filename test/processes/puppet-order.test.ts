@@ -50,6 +50,8 @@ describe.skipIf(!puppetVersion)(`the order of Puppet ${puppetVersion}`, () => {
     cluster.startServer(1);
     await cluster.ready();
     await Promise.all([agents.add('a'), agents.add('b')]);
+    // The provider `base` requires this program, which a minimal Debian lacks. No test stops a service.
+    symlinkSync('/bin/false', work('kill'));
     admin = await cluster.connect();
   });
   afterAll(async () => {
@@ -59,7 +61,10 @@ describe.skipIf(!puppetVersion)(`the order of Puppet ${puppetVersion}`, () => {
 
   const work = (file: string): string => agents.path('a', 'work', file);
   const start = (manifest: string, args: readonly string[] = [], node = 'a'): Application =>
-    agents.apply(node, `${prelude}\n${manifest}`, { args });
+    agents.apply(node, `${prelude}\n${manifest}`, {
+      args,
+      env: { PATH: `${process.env['PATH']}:${work('')}` },
+    });
   const apply = async (manifest: string, expected: number, args: readonly string[] = []): Promise<string> => {
     const { code, output } = await start(manifest, args).ended;
     expect(code, output).toBe(expected);
