@@ -62,6 +62,8 @@ const keepsManifestOrder = ({ type, parameters }: CatalogResource, hasPrerequisi
   return !hasPrerequisite && first !== true && first !== 'true' && first !== 'yes';
 };
 
+const relayService = 'Service[futurestore-relay]';
+
 export class CatalogOrder {
   readonly #successors = new Map<string, string[]>();
   readonly #positions = new Map<string, number>();
@@ -141,12 +143,12 @@ export class CatalogOrder {
     );
   }
 
-  /** The manifest's relationships win over its order. */
+  /** The manifest's relationships win over its order, and no wait ends without the relay. */
   #staysBehind(name: string, delayed: string, waiting: string): boolean {
     if ((this.#positions.get(name) ?? 0) <= (this.#positions.get(delayed) ?? Infinity)) return false;
     const dependents = this.#dependents.get(name) ?? this.#reach(name, () => []);
     this.#dependents.set(name, dependents);
-    return !dependents.has(delayed) && !dependents.has(waiting);
+    return !dependents.has(delayed) && !dependents.has(waiting) && !dependents.has(relayService);
   }
 
   #reach(name: string, heldBy: (delayed: string) => readonly string[]): ReadonlySet<string> {

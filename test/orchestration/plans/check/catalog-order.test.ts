@@ -50,3 +50,15 @@ test('a resource also waits if something in it does, or its prerequisite in anot
     ]),
   ).toEqual(['web']);
 });
+
+test("the relay's service, and what it requires, stay behind no wait", () => {
+  expect(
+    heldKeys([
+      ['Class[App]', 'File[/config]', { content }],
+      ['Class[App]', 'Exec[install]'],
+      ['Class[App]', 'Service[futurestore-relay]', { require: 'Exec[install]' }],
+      ['Class[App]', 'Futurestore_value[relayed]', { require: 'Service[futurestore-relay]' }],
+      ['Class[App]', 'Futurestore_value[bare]'],
+    ]),
+  ).toEqual(['bare']);
+});
