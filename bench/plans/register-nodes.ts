@@ -1,11 +1,6 @@
 /** Registers nodes that have no relay, so that a benchmark can answer their orders itself. */
 import { resolveOperation, type Client } from '../../src/client/index.ts';
-import {
-  rerunsFeature,
-  nodeRecordKey,
-  workKinds,
-  writeNodeRecord,
-} from '../../src/orchestration/plans/index.ts';
+import { nodeRecordKey, workKinds, writeNodeRecord } from '../../src/orchestration/plans/index.ts';
 import { limits } from '../../src/protocol/index.ts';
 
 export const registerNodes = async (
@@ -16,7 +11,7 @@ export const registerNodes = async (
   const record = writeNodeRecord({
     version: '1',
     takes: workKinds,
-    knows: [...workKinds, rerunsFeature],
+    knows: [...workKinds, 'reruns'],
     variables: {},
     start: '1',
   });

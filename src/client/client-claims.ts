@@ -1,5 +1,5 @@
 /** Makes a client's claims, and remembers their keys, so that closing the client lets its successor renew them. */
-import { hasErrorCode, timerMsMax } from '../protocol/index.ts';
+import { timerMsMax } from '../protocol/index.ts';
 import { toClusterTime, toFuture, toRestoreFloor, toSessionConnected } from './answers.ts';
 import { clientClosed, TimedOutError } from './base/index.ts';
 import type { ClientEnvironment } from './base/index.ts';
@@ -104,14 +104,7 @@ export class ClientClaims {
           return session;
         },
         isOwn: (session) => session === engine.session.id || this.#sessions.has(session),
-        isConnected: (session) =>
-          sender
-            .request({ kind: 'clock', session }, toSessionConnected, options())
-            .catch((error: unknown) => {
-              // An older server cannot tell. The name alone then decides, as for its own clients, or a crash would block the key for ever.
-              if (hasErrorCode(error, 'PROTOCOL_ERROR')) return undefined;
-              throw error;
-            }),
+        isConnected: (session) => sender.request({ kind: 'clock', session }, toSessionConnected, options()),
         pause: async () => {
           onPause?.();
           if (this.#leaving !== undefined) throw clientClosed();

@@ -79,8 +79,6 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   /** The subscriptions on the present link, by the ids of their requests. */
   readonly #subscriptionsByRequest = new Map<number, Subscription>();
   #link: Link | undefined;
-  /** The protocol level of the link's server. */
-  #serverLevel = 1;
   #isFlushScheduled = false;
   #everConnected = false;
   #lastAttemptError: FuturestoreError | undefined;
@@ -339,7 +337,6 @@ export class Engine implements PendingOwner, SubscriptionOwner {
 
   #onWelcome(link: Link, server: Welcome): void {
     this.#everConnected = true;
-    this.#serverLevel = server.level ?? 1;
     // The link is already in use if its first frame carried requests.
     if (this.#link !== link) {
       this.#leaveLink();
@@ -444,7 +441,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     for (const push of frame.pushes) {
       const subscription = this.#subscriptionsByRequest.get(push.subscription);
       if (subscription === undefined) continue;
-      subscription.pushed(push, this.#serverLevel);
+      subscription.pushed(push);
       if (push.ended !== undefined) this.#retryOrFailSubscription(subscription, push.ended);
     }
     if (frame.revision !== undefined) {

@@ -10,11 +10,11 @@
  * So the numbers follow the order of sending, and an urgent write can overtake the queued ones without disturbing them.
  */
 import { Queue, TransientMap } from '../lib/collections/index.ts';
-import { levelNeeded, limits as protocolLimits } from '../protocol/index.ts';
+import { limits as protocolLimits } from '../protocol/index.ts';
 import type { FuturestoreError, ProtocolLimits, Request, RequestBody, Welcome } from '../protocol/index.ts';
 import type { ClientEnvironment } from './base/index.ts';
 import { PauseProbes } from './pause-probes.ts';
-import { Pending, writeSessionLostError, serverTooOld, requestBytesWith, tooLarge } from './requests.ts';
+import { Pending, writeSessionLostError, requestBytesWith, tooLarge } from './requests.ts';
 import type { Session } from './session.ts';
 import type { Subscription } from './subscription.ts';
 import { WriteBarriers } from './write-barriers.ts';
@@ -33,8 +33,6 @@ const urgentReserve = 512;
 const pacedFrameBytes = 16 * 1024;
 /** How many requests a server accepts in one frame. */
 const requestsPerFrameMax = protocolLimits.requestsInFlightPerConnectionMax;
-/** The protocol level that every server understands. */
-const baseLevel = 1;
 
 /** A request that the client itself makes, for its session, subscriptions, cancels or token. It belongs to one link. */
 export interface ControlRequest {
@@ -69,8 +67,6 @@ export class Outbox {
   #awaitsInFlight = 0;
   #nextId = 1;
   #limits: ProtocolLimits = defaultLimits;
-  /** The server's first message on this link, with its limits and protocol level. Undefined until it arrives. */
-  #welcome: Welcome | undefined;
 
   constructor(
     session: Session,
@@ -89,7 +85,6 @@ export class Outbox {
 
   /** Call it when the server's welcome arrives. */
   welcomed(server: Welcome): void {
-    this.#welcome = server;
     this.#limits = server.limits;
   }
 
@@ -160,7 +155,6 @@ export class Outbox {
    * again for the next link.
    */
   clear(): void {
-    this.#welcome = undefined;
     this.#controls.clear();
     this.#resentWrites.clear();
     this.#urgentWrites.clear();
@@ -265,8 +259,6 @@ export class Outbox {
         this.#refuse(pending, refusal);
         continue;
       }
-      const mustWaitForServerLevel = this.#welcome === undefined && levelNeeded(pending.content) > baseLevel;
-      if (mustWaitForServerLevel) return bytesLeft;
       if (pending.bytes > bytesLeft) return bytesLeft;
       const isAwait = pending.content.kind === 'await';
       if (isAwait && this.#awaitsInFlight >= awaitsMax) return bytesLeft;
@@ -293,10 +285,7 @@ export class Outbox {
     if (bytes > frameBytesMax) return tooLarge(content, bytes, frameBytesMax);
     // A write's `name` is a session and sequence number that the caller has chosen. It cannot be sent in any other session.
     if (name !== undefined && name.session !== this.#session.id) return writeSessionLostError(content);
-    if (this.#welcome === undefined) return undefined;
-    const { level: serverLevel = baseLevel, serverName } = this.#welcome;
-    const level = levelNeeded(content);
-    return level > baseLevel && level > serverLevel ? serverTooOld(content, serverName) : undefined;
+    return undefined;
   }
 
   #markInFlight(pending: Pending, body: RequestBody, nowMs: number): Request {

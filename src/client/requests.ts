@@ -296,12 +296,6 @@ export const tooLarge = (content: RequestContent, bytes: number, bytesMax: numbe
     `${describeRequest(content)} needs up to ${String(bytes)} bytes, but a frame is limited to ${String(bytesMax)}: split the request`,
   );
 
-export const serverTooOld = (content: RequestContent, server: string): FuturestoreError =>
-  new FuturestoreError(
-    'VERSION_NOT_SUPPORTED',
-    `${server} is too old for ${describeRequest(content)}: upgrade the servers`,
-  );
-
 export const writeSessionLostError = (content: RequestContent): FuturestoreError =>
   new FuturestoreError(
     'SESSION_EXPIRED',

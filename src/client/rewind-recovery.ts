@@ -1,5 +1,5 @@
 /** Asks the servers whether the store has gone back, and then ends or restarts the requests that depend on its lost history. */
-import { clockRevisionLevel, FuturestoreError } from '../protocol/index.ts';
+import { FuturestoreError } from '../protocol/index.ts';
 import type { AnswerBody, ReceivedServerFrame, RequestBody, Welcome } from '../protocol/index.ts';
 import { fullJitter, requestBackoff } from './connection/index.ts';
 import type { ClientEnvironment, ClientLogger } from './base/index.ts';
@@ -46,7 +46,6 @@ export class RewindRecovery {
   /** The subscriptions whose positions are from a lost history, or from other policies. The servers cannot tell. */
   readonly #lostPositions = new WeakSet<Subscription>();
   readonly #retryTimer = new CallbackTimer(() => this.#askForRevision());
-  #serverLevel = 0;
   #retries = 0;
 
   constructor(parts: RecoveryParts, seen: SeenStore | undefined) {
@@ -66,7 +65,6 @@ export class RewindRecovery {
     const { pending, subscriptions, timers } = this.#parts;
     const { count, isInDoubt: wasInDoubt } = this.#rewinds;
     this.#rewinds.welcomed(server);
-    this.#serverLevel = server.level ?? 0;
     if (this.count > count) this.#log();
     if (!this.#rewinds.isInDoubt) return;
     if (!wasInDoubt || this.count > count) {
@@ -75,9 +73,7 @@ export class RewindRecovery {
     }
     timers.clear(this.#retryTimer);
     this.#retries = 0;
-    // An older server cannot run a renumbered cluster, so there is nothing to ask.
-    if (this.count > count && this.#serverLevel < clockRevisionLevel) this.#confirmed(0);
-    else this.#askForRevision();
+    this.#askForRevision();
   }
 
   linkLost(): void {
@@ -85,20 +81,14 @@ export class RewindRecovery {
   }
 
   #askForRevision(): void {
-    if (!this.#rewinds.isInDoubt) return;
-    if (this.#serverLevel >= clockRevisionLevel) return this.#parts.ask({ kind: 'clock' });
-    // An older server confirms its revision only with data. Without an await that could be stuck, the program's own reads suffice.
-    for (const { content } of this.#suspectAwaits) {
-      const key = content.kind === 'await' ? content.alternatives[0]?.[0] : undefined;
-      if (key !== undefined) return this.#parts.ask({ kind: 'get', key, stale: false });
-    }
+    if (this.#rewinds.isInDoubt) this.#parts.ask({ kind: 'clock' });
   }
 
   /** Call it for each answer, before the program gets it. `isOwn`: it is for a request of the client itself. */
   answered(request: RequestBody | RequestContent, body: AnswerBody, isOwn: boolean): void {
     if (!this.#rewinds.isInDoubt) return;
     if (body.kind === 'failed') {
-      const isQuestion = isOwn && (request.kind === 'clock' || request.kind === 'get');
+      const isQuestion = isOwn && request.kind === 'clock';
       if (isQuestion && (isTransient(body.failure) || body.failure.code === 'TIMED_OUT')) this.#askLater();
     } else if (body.kind === 'clock' || body.kind === 'got' || body.kind === 'listed') {
       const isStale = 'stale' in request && request.stale;
@@ -115,10 +105,6 @@ export class RewindRecovery {
 
   /** Call it for each frame, after its answers and pushes were handled. */
   received(frame: ReceivedServerFrame): void {
-    // A subscription starts like a linearizable read, so it catches up with a confirmed revision. An older server may confirm no other.
-    const isNeeded = this.#rewinds.isInDoubt && this.#serverLevel < clockRevisionLevel;
-    const caughtUp = isNeeded ? frame.pushes.find((push) => push.caughtUp) : undefined;
-    if (caughtUp !== undefined) this.#confirmed(caughtUp.revision);
     this.#rewinds.received(frame);
   }
 

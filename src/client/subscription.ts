@@ -8,7 +8,7 @@
  * A position is a point in the cluster's history of changes, from which a subscription can continue. If the position is too old, the
  * server resets the subscription: it sends the whole present state instead.
  */
-import { FuturestoreError, catchingUpLevel } from '../protocol/index.ts';
+import { FuturestoreError } from '../protocol/index.ts';
 import type { Failure, Position, Push, RequestBody, SubscriptionStart } from '../protocol/index.ts';
 import { Backpressure } from './backpressure.ts';
 import { ChangeBuffer } from './change-buffer.ts';
@@ -178,8 +178,8 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#answerNextCalls();
   }
 
-  /** Buffers changes from a server of this protocol level, and suspends the subscription if the buffer is then full. */
-  pushed(push: Push, serverLevel: number): void {
+  /** Buffers changes, and suspends the subscription if the buffer is then full. */
+  pushed(push: Push): void {
     const phase = this.#phase;
     if (phase.kind !== 'catching_up' && phase.kind !== 'live') return;
     this.retries = 0;
@@ -187,12 +187,10 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
       (change) => change.kind === 'future' && change.future.sensitive,
     );
     this.#buffer.add(push.changes, push.revision);
-    const isOnTarget = push.catchingUpTo === undefined && push.ended === undefined;
-    // An older server does not say when it is catching up, so only its heartbeats prove a state.
-    const isExact = isOnTarget && serverLevel >= catchingUpLevel;
+    const isExact = push.catchingUpTo === undefined && push.ended === undefined;
     const hasAllKeys = push.caughtUp || isExact || push.catchingUpTo === push.revision;
     if (hasAllKeys) this.#becomeLive(phase.request);
-    else if (!isOnTarget) this.#catchUp(phase.request, push);
+    else this.#catchUp(phase.request, push);
     this.#setExact(isExact);
     this.#answerNextCalls();
     if (this.#backpressure.mustSuspend(this.#buffer)) this.#suspend();

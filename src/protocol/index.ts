@@ -47,14 +47,13 @@ export * from './codecs.ts';
 export { JsonTextError, parseJson } from './json-text.ts';
 export {
   offeredProtocolLevel,
-  levelNeeded,
   levelSubprotocol,
   protocolLevel,
   catchingUpLevel,
   clockRevisionLevel,
   restoreFloorLevel,
   foundingIdLevel,
-  streamsLevel,
+  serverLevelLeast,
 } from './levels.ts';
 export { StreamPacer } from './stream-pacer.ts';
 export { recordCost, streamLimits, streamProblem, windowWithin } from './stream-packets.ts';

@@ -1,5 +1,3 @@
-import type { RequestBody } from './frames.ts';
-
 /**
  * The level is the protocol's minor version: it says which additions a client or server knows.
  *
@@ -34,24 +32,8 @@ export const clockRevisionLevel = 13;
 
 export const foundingIdLevel = 12;
 
-export const streamsLevel = 9;
-
-/**
- * The least level of a server that understands the request. Older servers refuse it. A server that does not tell its
- * level is older than level 5.
- */
-export const levelNeeded = (
-  body: Exclude<RequestBody, { kind: 'write' }> | { readonly kind: 'write' },
-): number => {
-  if (body.kind === 'rights') return 7;
-  if (body.kind === 'rights_of') return 10;
-  // Also if it is false, which an older server would not honour.
-  if (body.kind === 'snapshot_read' && body.stale !== undefined) return 16;
-  const needsLevel5 =
-    body.kind === 'waits' ||
-    (body.kind === 'await' && (body.atLeast !== undefined || body.pattern !== undefined));
-  return needsLevel5 ? 5 : 1;
-};
+/** The level of 0.5. A client refuses a server with a lower one. */
+export const serverLevelLeast = 15;
 
 const prefix = 'futurestore.v1.level.';
 

@@ -5,9 +5,11 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
 import type { OutlinedCommand } from '../../src/cli/command/completion/outline.ts';
 import type { CommandClient } from '../../src/cli/index.ts';
-import { writeOutputPart } from '../../src/orchestration/plans/index.ts';
+import { outputIsGone } from '../../src/orchestration/plans/index.ts';
+import type { OutputClient } from '../../src/orchestration/outputs/index.ts';
+import { printedStream } from '../support/printed-stream.ts';
 import { nodeRecordOf, catalogKey, FakeCluster } from './runs/support.ts';
-import { future, nowMs, runCommand, temporaryDirectory } from './support/command.ts';
+import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 import { clientWith, three } from './support/members.ts';
 
 const directory = temporaryDirectory();
@@ -105,21 +107,13 @@ const testedElsewhere = new Set([
 
 const policies = { realms: { agents: { tls: { issuer: '', identity: 'cn' } } }, policies: {}, bindings: [] };
 
-const clientOf = (cluster: FakeCluster): Partial<CommandClient> => ({
+const clientOf = (cluster: FakeCluster): Partial<CommandClient> & OutputClient => ({
   ...cluster.client,
   ...clientWith([three]),
-  await: (wanted, options) => {
-    const [key = ''] = wanted.anyOf[0] ?? [];
-    const part = {
-      at: 0,
-      bytes: btoa('root\n'),
-      isLast: true,
-      ...(!key.includes('.1~') && { isGone: true as const }),
-    };
-    return key.includes('~')
-      ? Promise.resolve({ futures: [future(key, { value: writeOutputPart(part) })] })
-      : (cluster.client.await?.(wanted, options) ?? Promise.reject(new Error('no await')));
-  },
+  openStream: async (request) =>
+    request.order.endsWith('.1')
+      ? printedStream(request, ['root\n'], '')
+      : printedStream(request, [], outputIsGone),
   waits: () => Promise.resolve({ awaits: [], silent: [], next: undefined }),
   access: () =>
     Promise.resolve({ revision: 1, document: Buffer.from(JSON.stringify(policies)), revocations: [] }),

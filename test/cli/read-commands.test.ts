@@ -531,11 +531,6 @@ describe('status', () => {
   test('--json prints the whole answer', async () => {
     expect(JSON.parse((await runCommand(['status', '--json'], { client })).stdout)).toEqual({
       ...status,
-      rollback: 'snapshot',
-      rollbacks: [
-        { to: '0.3', method: 'snapshot' },
-        { to: '0.4 before 0.4.2942', method: 'snapshot' },
-      ],
       members: status.members.map((one) => ({ ...one, warnings: [] })),
     });
   });
@@ -566,73 +561,6 @@ describe('status', () => {
     const { members } = JSON.parse(await printed(mixed, '--json')) as { members: { behind?: true }[] };
     expect(members.map(({ behind }) => behind)).toEqual([undefined, true, undefined]);
     expect(await printed(['0.1.0'])).toContain("server-1: version 0.1.0 is behind this command's ");
-  });
-
-  test.each([
-    [['0.3.9', '0.1.0', '0.4.1'], 'restart', 'as long as server-1 or server-2 is not upgraded'],
-    [['0.4.0+1', '0.3.2400+ga', '0.4.1'], 'restart', 'server-2 is the last'],
-    [['0.4.1', '0.3.9', ''], 'restart', 'server-2 is the last'],
-    [['0.4.1', '0.4.1', '0.3.9'], 'unknown', 'if server-3 still runs it'],
-  ])(
-    'says how to roll back from %j, of which the third is unreachable',
-    async (versions, rollback, words) => {
-      const members = status.members.map((one, at) => ({ ...one, version: versions[at] ?? '' }));
-      const given = { client: { status: () => Promise.resolve({ ...status, members }) } };
-      expect((await runCommand(['status'], given)).stdout).toContain(words);
-      expect(JSON.parse((await runCommand(['status', '--json'], given)).stdout)).toMatchObject({ rollback });
-    },
-  );
-
-  test.each([
-    [['0.4.2942+g0e01146a', '0.5.0-rc.1', '0.10.0'], 'snapshot'],
-    // A new cluster whose third server has not started yet.
-    [['0.5.1', '0.5.1', ''], 'unknown'],
-  ])(
-    'leaves a rollback to --json if no server has reported an older release: %j',
-    async (versions, rollback) => {
-      const members = status.members.map((one, at) => ({ ...one, version: versions[at] ?? '' }));
-      const given = { client: { status: () => Promise.resolve({ ...status, members }) } };
-      expect((await runCommand(['status'], given)).stdout).not.toContain('rollback');
-      expect(JSON.parse((await runCommand(['status', '--json'], given)).stdout)).toMatchObject({ rollback });
-    },
-  );
-
-  test.each([
-    [
-      ['0.4.2855+ga', '0.4.2571+gb', '0.5.1'],
-      'restart',
-      ['0.4 before 0.4.2942: by restarting, as long as server-1 or server-2 is not'],
-    ],
-    [
-      ['0.4.2942+ga', '0.4.2855+gb', '0.5.1'],
-      'restart',
-      ['0.4 before 0.4.2942: by restarting, but server-2 is the last'],
-    ],
-    [
-      ['0.5.1', '0.5.1', '0.4.2855'],
-      'unknown',
-      ['0.4 before 0.4.2942: by restarting if server-3 still runs it'],
-    ],
-    [['0.3.9', '0.5.1', '0.5.1'], 'restart', ['0.3: by restarting, but server-1 is the last']],
-    [
-      ['0.3.9', '0.4.2855', '0.5.1'],
-      'restart',
-      [
-        '0.3: by restarting, but server-1 is the last',
-        '0.4 before 0.4.2942: by restarting, as long as server-1 or server-2',
-      ],
-    ],
-    [['0.4.2942', '0.5.1', '0.5.1'], 'snapshot', []],
-  ])('says what a rollback from %j to an early 0.4 needs', async (versions, method, lines) => {
-    const members = status.members.map((one, at) => ({ ...one, version: versions[at] ?? '' }));
-    const given = { client: { status: () => Promise.resolve({ ...status, members }) } };
-    const { stdout } = await runCommand(['status'], given);
-    expect(stdout.split('\n').filter((line) => line.startsWith('rollback'))).toEqual(
-      lines.map((line): unknown => expect.stringContaining(`rollback to ${line}`)),
-    );
-    expect(JSON.parse((await runCommand(['status', '--json'], given)).stdout)).toMatchObject({
-      rollbacks: [{ to: '0.3' }, { to: '0.4 before 0.4.2942', method }],
-    });
   });
 
   test('says so if a member was never heard', async () => {

@@ -4,7 +4,7 @@ import { describeError } from '../../src/cli/command/exit-codes.ts';
 import { claimThroughRelay } from '../../src/cli/command/relay-claim.ts';
 import { claimKey } from '../../src/client/index.ts';
 import type { AnswerBody, Future } from '../../src/protocol/index.ts';
-import { World, failed, futureOf, watch, written } from './support/world.ts';
+import { World, futureOf, watch, written } from './support/world.ts';
 
 const key = 'primary';
 
@@ -123,21 +123,4 @@ describe('a claim with a TTL', () => {
       exit: 4,
     });
   });
-});
-
-test('a claim without a TTL is taken over by name if the server is too old to tell whether its holder runs', async () => {
-  const world = new World();
-  let future = { ...futureOf(key, 1, 'web1'), contentType: `text/plain; session=${'f'.repeat(32)}` };
-  world.server('wss://a').handle = ({ body }): AnswerBody => {
-    if (body.kind === 'open_session') return { kind: 'session_opened' };
-    if (body.kind === 'get') return { kind: 'got', revision: 1, future };
-    if (body.kind === 'clock' && body.session === undefined) return { kind: 'clock', clusterTimeMs: 1 };
-    const [operation] = body.kind === 'write' ? body.operations : [];
-    if (operation?.kind !== 'resolve') return failed('PROTOCOL_ERROR');
-    future = { ...future, contentType: operation.contentType };
-    return written(1);
-  };
-  const claim = watch(world.client().claim(key));
-  await world.settle();
-  expect(claim.value).toMatchObject({ won: true });
 });

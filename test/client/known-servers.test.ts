@@ -136,8 +136,8 @@ test.each([
 ])('a client %s', async (_what, other, problem) => {
   const world = new World();
   const [first, second] = [world.server(a), world.server(b)];
-  first.welcome = { ...welcome, level: 12, foundingId: 'first' };
-  second.welcome = { ...welcome, level: 12, ...other };
+  first.welcome = { ...welcome, foundingId: 'first' };
+  second.welcome = { ...welcome, ...other };
   second.failure = down;
   const errors: string[] = [];
   const client = world.client({

@@ -2,9 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { FuturestoreError, claimKey } from '../../src/client/index.ts';
 import type { AnswerBody, Future, Request } from '../../src/protocol/index.ts';
-import { World, failed, futureOf, watch, welcome, written } from './support/world.ts';
-
-const modern = { ...welcome, level: 5 };
+import { World, failed, futureOf, watch, written } from './support/world.ts';
 
 const awaited = (...keys: string[]): AnswerBody => ({
   kind: 'awaited',
@@ -16,7 +14,6 @@ describe('awaitMany', () => {
   test('of a pattern returns all futures of the answer', async () => {
     const world = new World();
     const server = world.server('wss://a');
-    server.welcome = modern;
     server.handle = () => awaited('a/1', 'a/2', 'a/3');
     const result = watch(world.client().awaitMany('a/*', { atLeast: 2, leastGeneration: 4 }));
     await world.settle();
@@ -33,7 +30,6 @@ describe('awaitMany', () => {
   test('of alternatives returns those that are complete, also if they share keys', async () => {
     const world = new World();
     const server = world.server('wss://a');
-    server.welcome = modern;
     server.handle = () => awaited('b', 'c', 'd');
     const anyOf = ['a', ['b', 'c'], ['c', 'a'], ['d', 'c']];
     const result = watch(world.client().awaitMany({ anyOf }, { atLeast: 2 }));
@@ -45,56 +41,6 @@ describe('awaitMany', () => {
       [3, 'd', 'c'],
     ]);
   });
-
-  test('against a server that is too old fails, and is not sent; other awaits continue', async () => {
-    const world = new World();
-    const server = world.server('wss://a');
-    server.handle = ({ body }) => (body.kind === 'await' ? awaited('b') : undefined);
-    const client = world.client();
-    const old = [client.awaitMany('a/*'), client.awaitMany({ anyOf: ['a', 'b'] })].map((one) =>
-      watch<unknown>(one),
-    );
-    const plain = watch(client.await('b'));
-    await world.settle();
-    for (const result of old) {
-      expect(result).toMatchObject({
-        state: 'rejected',
-        error: {
-          code: 'VERSION_NOT_SUPPORTED',
-          message: expect.stringMatching(/server-1 is too old.*upgrade/) as string,
-        },
-      });
-    }
-    expect(plain.state).toBe('fulfilled');
-    expect(server.connection.of('await')).toHaveLength(1);
-  });
-
-  test('waits for the welcome of each new connection, which may be to an older server', async () => {
-    const world = new World();
-    const server = world.server('wss://a');
-    server.welcome = modern;
-    const result = watch(world.client().awaitMany('a/*'));
-    await world.settle();
-    expect(server.connection.of('await')).toHaveLength(1);
-    expect(server.connection.frames[0]?.requests).toEqual([]);
-    server.welcome = welcome;
-    server.connection.break();
-    await world.advance(1_000);
-    expect(server.connection.of('await')).toHaveLength(0);
-    expect(result.error).toMatchObject({ code: 'VERSION_NOT_SUPPORTED' });
-  });
-});
-
-test("a server of level 9 is not asked for another principal's permissions", async () => {
-  const world = new World();
-  const server = world.server('wss://a');
-  server.welcome = { ...modern, level: 9 };
-  const result = watch(world.client().rightsOf('web1', {}));
-  await world.settle();
-  expect(result.error).toMatchObject({
-    message: "server-1 is too old for reading a node's permissions: upgrade the servers",
-  });
-  expect(server.connection.of('rights_of')).toEqual([]);
 });
 
 describe('claim', () => {

@@ -274,23 +274,6 @@ describe('a mirror', () => {
     expect(shown((await rig.mirror.next()).value)).toBe('@50 k/cert=v50 k/key=v50');
     expect(shown(first.value)).toBe('@1 k/cert=v1 k/key=v1');
   });
-
-  // Promise: mirrors
-  test('of an older server, which does not say when it catches up, waits for heartbeats', async () => {
-    const rig = await following({ level: 12 });
-    expect(rig.states).toEqual([]);
-    rig.server.connection.sendFrame({ revision: 1 });
-    await rig.world.settle();
-    await rig.push(2, [change('k/cert', 2)]);
-    await rig.push(3, [change('k/key', 3)]);
-    rig.server.connection.sendFrame({ revision: 3 });
-    await rig.world.settle();
-    expect(rig.states).toEqual([
-      '@1 k/cert=v1 k/key=v1',
-      '@1 k/cert=v1 k/key=v1 (outdated)',
-      '@3 k/cert=v2 k/key=v3',
-    ]);
-  });
 });
 
 const spyOnWarnings = (): (() => unknown[]) => {

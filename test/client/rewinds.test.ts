@@ -4,7 +4,7 @@ import type { Client } from '../../src/client/index.ts';
 import type { Welcome } from '../../src/protocol/index.ts';
 import { failed, watch, welcome, World, type Server, type Watched } from './support/world.ts';
 
-const before: Welcome = { ...welcome, revision: 100, level: 13, foundingId: 'first' };
+const before: Welcome = { ...welcome, revision: 100, foundingId: 'first' };
 const restored = { clusterId: 'c2', epoch: 2, foundingId: 'second', revision: 40 };
 
 let world: World;
@@ -42,9 +42,7 @@ const reconnect = async (other: Partial<Welcome>, confirmed: number | undefined)
 describe('a rewind', () => {
   test.each<[string, Partial<Welcome>]>([
     ['a cold backup', { revision: 40 }],
-    ['a cold backup on older servers', { revision: 40, level: 12 }],
     ['a restore that keeps its numbers', restored],
-    ['a restore by older servers', { ...restored, revision: 200, level: 12 }],
   ])('by %s is reported once, and ends an await for a generation', async (_, other) => {
     const plain = watch(client.await('k'));
     await reconnect(other, other.revision);

@@ -71,7 +71,12 @@ describe('a subscription', () => {
   test('returns changes in order, and caught_up once', async () => {
     const { world, server, subscription, id } = await subscribed();
     const followed = follow(subscription);
-    server.connection.push({ subscription: id, changes: [change('k/a', 3), change('k/b', 4)], revision: 4 });
+    server.connection.push({
+      subscription: id,
+      changes: [change('k/a', 3), change('k/b', 4)],
+      revision: 4,
+      catchingUpTo: 5,
+    });
     server.connection.push({ subscription: id, changes: [deletion('k/c', 5)], revision: 5, caughtUp: true });
     server.connection.push({ subscription: id, changes: [change('k/a', 6)], revision: 6 });
     await world.settle();
@@ -98,7 +103,9 @@ describe('a subscription', () => {
     const followed = subscriptions.map(follow);
     const changes = [{ change: change('k/a', 3), encoded: encodeChange(change('k/a', 3)) }];
     server.connection.sendFrame({
-      pushes: [{ subscription: first, also: [second], changes, revision: 3, caughtUp: false }],
+      pushes: [
+        { subscription: first, also: [second], changes, revision: 3, caughtUp: false, catchingUpTo: 9 },
+      ],
     });
     await world.settle();
     expect(followed.map(({ events }) => shown(events))).toEqual([['future k/a@3'], ['future k/a@3'], []]);
@@ -132,7 +139,7 @@ describe('a subscription', () => {
   test('a heartbeat moves the position only if the subscription has caught up on this connection', async () => {
     const { world, server, subscription, id } = await subscribed();
     follow(subscription);
-    server.connection.push({ subscription: id, changes: [change('k/a', 3)], revision: 3 });
+    server.connection.push({ subscription: id, changes: [change('k/a', 3)], revision: 3, catchingUpTo: 9 });
     server.connection.sendFrame({ revision: 20 });
     await world.settle();
     expect(subscription.position).toEqual(position(3));
@@ -164,12 +171,17 @@ describe('a subscription', () => {
       position: position(900, 'other', 7),
     });
     const followed = follow(subscription);
-    server.connection.push({ subscription: id, changes: [change('k/old', 2)], revision: 2 });
+    server.connection.push({ subscription: id, changes: [change('k/old', 2)], revision: 2, catchingUpTo: 9 });
     await world.settle();
     server.connection.break();
     await world.advance(1_000);
     const again = accept(server, 50, true, 'c2');
-    server.connection.push({ subscription: again, changes: [change('k/a', 7)], revision: 7 });
+    server.connection.push({
+      subscription: again,
+      changes: [change('k/a', 7)],
+      revision: 7,
+      catchingUpTo: 50,
+    });
     server.connection.push({ subscription: again, changes: [], revision: 50, caughtUp: true });
     await world.settle();
     expect(shown(followed.events)).toEqual(['future k/old@2', 'reset@0', 'future k/a@7', 'caught_up@50']);
@@ -206,7 +218,7 @@ describe('pitfall 45: the reader learns of every end of a subscription', () => {
 
   test('ended by the server, after the changes before it', async () => {
     const { world, server, subscription, id } = await subscribed();
-    server.connection.push({ subscription: id, changes: [change('k/a', 3)], revision: 3 });
+    server.connection.push({ subscription: id, changes: [change('k/a', 3)], revision: 3, catchingUpTo: 9 });
     server.connection.push({
       subscription: id,
       revision: 3,
@@ -247,7 +259,7 @@ describe('pitfall 45: the reader learns of every end of a subscription', () => {
   test('after a retryable error it is subscribed again from its position', async () => {
     const { world, server, subscription, id } = await subscribed();
     const followed = follow(subscription);
-    server.connection.push({ subscription: id, changes: [change('k/a', 3)], revision: 3 });
+    server.connection.push({ subscription: id, changes: [change('k/a', 3)], revision: 3, catchingUpTo: 9 });
     server.connection.push({
       subscription: id,
       revision: 3,
@@ -278,7 +290,7 @@ test('leaving the loop cancels the subscription at the server', async () => {
   const left = (async () => {
     for await (const event of subscription) if (event.kind === 'future') break;
   })();
-  server.connection.push({ subscription: id, changes: [change('k/a', 3)], revision: 3 });
+  server.connection.push({ subscription: id, changes: [change('k/a', 3)], revision: 3, catchingUpTo: 9 });
   await world.settle();
   await left;
   await world.settle();
@@ -295,6 +307,7 @@ test('a reader that takes nothing costs limited memory: the subscription is canc
       subscription: id,
       changes: [change(`k/${String(index)}`, index)],
       revision: index,
+      catchingUpTo: 20_001,
     });
   }
   await world.settle();
@@ -311,6 +324,7 @@ test('a reader that takes nothing costs limited memory: the subscription is canc
       subscription: again,
       changes: [change(`k/${String(index)}`, index)],
       revision: index,
+      catchingUpTo: 20_001,
     });
   }
   server.connection.push({ subscription: again, revision: 20_000, caughtUp: true });
@@ -329,7 +343,13 @@ test('a slow reader catches up even if its position is always too old to continu
     for (let index = 1; index <= count; index += 1) {
       const whole = change(`k/${String(index)}`, index, text);
       const caughtUp = index === count;
-      server.connection.push({ subscription: to, changes: [whole], revision: index, caughtUp });
+      server.connection.push({
+        subscription: to,
+        changes: [whole],
+        revision: index,
+        caughtUp,
+        ...(!caughtUp && { catchingUpTo: count }),
+      });
     }
   };
   send(id);

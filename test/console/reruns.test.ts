@@ -7,7 +7,6 @@ import {
   reportReruns,
   type RerunReport,
 } from '../../src/orchestration/operations/index.ts';
-import { rerunsFeature } from '../../src/orchestration/plans/index.ts';
 import type { PlayedNode } from '../support/played-node.ts';
 import { Rig, rigRoles } from './support/rig.ts';
 
@@ -28,7 +27,7 @@ const runPuppet = async (generation: number): Promise<void> => {
 beforeAll(async () => {
   rig = await Rig.start({ settings: { roles: { ...rigRoles, operators: { view: true, reruns: true } } } });
   web1 = await rig.node('web1');
-  const relay = { version: '1', takes: ['agent'], knows: [rerunsFeature], variables: {}, start: '1' };
+  const relay = { version: '1', takes: ['agent'], knows: ['reruns'], variables: {}, start: '1' };
   await web1.client.resolve('nodes/web1/relay', { json: relay }, { supersede: true });
   await rig.admin.resolve(key, 'a');
   await rig.admin.resolve('reruns/settings', { json: { mode: 'report' } });

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
 import { FuturestoreError } from '../../src/client/index.ts';
 import { offersFor } from '../../src/dashboard/server/actions/offers.ts';
@@ -10,17 +9,17 @@ import { LazySnapshot } from '../../src/dashboard/server/views/lazy-snapshot.ts'
 import { planRunView } from '../../src/dashboard/server/views/plans.ts';
 import type { OutputClient } from '../../src/orchestration/outputs/index.ts';
 import {
-  parseOutputPartKey,
+  outputIsGone,
   planOfWork,
   planRunKey,
   withdrawnResult,
   writeOrder,
   writeOrderResult,
-  writeOutputPart,
   writePlanRun,
   type OrderResult,
   type Work,
 } from '../../src/orchestration/plans/index.ts';
+import { printedStream } from '../support/printed-stream.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
 import { appendLines } from '../../src/dashboard/server/facts/printed-lines.ts';
 import { markedParts, searchPattern } from '../../src/dashboard/page/state/log-search.ts';
@@ -74,26 +73,14 @@ class PrintingNode implements OutputClient {
     this.#isLast = isLast;
   }
 
-  batch: OutputClient['batch'] = async (operations) => {
-    for (const { kind, key } of operations) {
-      if (kind === 'declare') this.asked.add(key);
-      if (kind === 'delete') this.asked.delete(key);
-    }
-  };
-
-  await: OutputClient['await'] = async ({ anyOf: [[key = ''] = []] }, { signal }) => {
-    const from = parseOutputPartKey(key)?.from ?? 0;
-    let at = 0;
-    const text = this.#texts.find((one) => {
-      const isNext = at === from;
-      if (!isNext) at += Buffer.byteLength(one);
-      return isNext;
-    });
-    // The next line comes later than anybody looks.
-    if (text === undefined) await sleep(60_000, undefined, { signal });
-    const isLast = this.#isLast && text === this.#texts.at(-1);
-    const value = writeOutputPart({ at, bytes: Buffer.from(text ?? '').toString('base64'), isLast });
-    return { futures: [future(key, 'web1', { state: 'resolved', value })] };
+  openStream: NonNullable<OutputClient['openStream']> = async (request) => {
+    this.asked.add(request.order);
+    return printedStream(
+      request,
+      this.#texts,
+      this.#isLast ? '' : undefined,
+      () => void this.asked.delete(request.order),
+    );
   };
 }
 
@@ -108,8 +95,7 @@ const lookAt = (client: OutputClient, goesOn = true) => {
   return { output, leave: () => end.abort() };
 };
 const nobody: OutputClient = {
-  batch: () => Promise.reject(new Error('no node should be asked')),
-  await: () => Promise.reject(new Error('no node should be asked')),
+  openStream: () => Promise.reject(new Error('no node should be asked')),
 };
 const topic = { kind: 'output', plan: 'command', run, step: 'command' } as const;
 
@@ -173,11 +159,12 @@ describe('What nodes have printed', () => {
     const done = { outcome: 'changed', runs: [] } as const;
     const long = siteOf({ kind: 'agent', tags: [] }, { web1: done, web2: done, web3: done });
     const { output } = lookAt({
-      batch: () => Promise.resolve(),
-      await: (keys, options) => {
-        const verdict = keys.anyOf.join().includes('web2') ? 'FAIL' : 'PASS';
-        return new PrintingNode([verdict + '\nsame'.repeat(200)], true).await(keys, options);
-      },
+      openStream: async (request) =>
+        printedStream(
+          request,
+          [(request.order.includes('web2') ? 'FAIL' : 'PASS') + '\nsame'.repeat(200)],
+          '',
+        ),
     });
     await expect
       .poll(() => outputView(long, topic, output).groups.map(({ nodes }) => nodes.first))
@@ -214,11 +201,7 @@ test('What Puppet has said is asked of the node, and a node that keeps it no lon
   const linesOf = (of: typeof output) =>
     outputView(snapshot, topic, of).groups[0]?.lines.map(({ text }) => text);
   await expect.poll(() => linesOf(output)).toEqual(['Notice: Applied catalog']);
-  const gone = writeOutputPart({ at: 0, bytes: '', isLast: true, isGone: true });
-  const forgetful: OutputClient = {
-    batch: () => Promise.resolve(),
-    await: () => Promise.resolve({ futures: [future('x', 'web1', { state: 'resolved', value: gone })] }),
-  };
+  const forgetful: OutputClient = { openStream: async (request) => printedStream(request, [], outputIsGone) };
   const late = lookAt(forgetful, false).output;
   await expect
     .poll(() => outputView(snapshot, topic, late).groups[0]?.none, { timeout: 5000 })
@@ -233,7 +216,7 @@ describe('What a node prints now', () => {
     const shown = () => outputView(snapshot, topic, output).groups;
     await expect.poll(() => shown()[0]?.lines.map(({ text }) => text)).toEqual(['one', 'two']);
     expect(shown()).toMatchObject([{ id: 'web1', status: 'working' }, { id: 'web2' }]);
-    expect([...node.asked]).toEqual([expect.stringMatching(/^nodes\/web1\/orders\/.*~8\/result$/)]);
+    expect([...node.asked]).toEqual([expect.stringMatching(/^nodes\/web1\/orders\//)]);
     leave();
     await expect.poll(() => node.asked.size).toBe(0);
   });
@@ -258,8 +241,7 @@ describe('What a node prints now', () => {
   test('is replaced by a notice for viewers without permission', async () => {
     const snapshot = siteOf(uptime, { web1: undefined });
     const { output } = lookAt({
-      ...nobody,
-      batch: () => Promise.reject(new FuturestoreError('PERMISSION_DENIED', 'no')),
+      openStream: () => Promise.reject(new FuturestoreError('PERMISSION_DENIED', 'no')),
     });
     await expect
       .poll(() => outputView(snapshot, topic, output).groups[0]?.none)

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { issueAgentCertificate } from '../../src/cli/cluster/cluster-directory.ts';
 import type { Client } from '../../src/client/index.ts';
-import { autoRerunPlanName, rerunsFeature } from '../../src/orchestration/plans/index.ts';
+import { autoRerunPlanName } from '../../src/orchestration/plans/index.ts';
 import { rerunPauseKey } from '../../src/protocol/keys/index.ts';
 import { Rig } from '../console/support/rig.ts';
 
@@ -124,7 +124,7 @@ export class Site {
     const record = {
       version: '1.0.0',
       takes: ['apply', 'command', 'agent'],
-      knows: ['command', rerunsFeature],
+      knows: ['command', 'reruns'],
       variables: { role },
       facts,
       start: '1',

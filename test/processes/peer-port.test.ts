@@ -5,7 +5,7 @@ import { connect } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { encodeFrame } from '../../src/store/peers/peer-codec.ts';
-import { foundingSince } from '../../src/store/peers/index.ts';
+import { peerProtocolVersion } from '../../src/store/peers/index.ts';
 import { framesUntilClosed, hello } from '../store/peers/raw.ts';
 import { issue, makeCa } from '../support/certificates.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
@@ -61,8 +61,7 @@ test.each(['the policy file', 'applied policies'])(
     };
     const reason = expect.stringContaining('peers.ca also signs clients') as string;
     const refusal = { kind: 'hello_refused', reason, removed: false };
-    expect(await answersTo(foundingSince)).toEqual([{ ...refusal, hasHistory: true }]);
-    expect(await answersTo(foundingSince - 1)).toEqual([refusal]);
+    expect(await answersTo(peerProtocolVersion)).toEqual([{ ...refusal, hasHistory: true }]);
     await eventually('the log says what to do', async () =>
       cluster.log(1).includes('add it to cluster.members'),
     );

@@ -113,43 +113,19 @@ describe('the key of a record', () => {
 describe('the key of a question', () => {
   test('gives back what was asked, and only to its own parser', () => {
     fc.assert(
-      fc.property(
-        name,
-        name,
-        name,
-        name,
-        fc.nat(),
-        fc.boolean(),
-        (node, run, step, viewer, from, isResult) => {
-          const order = keys.orderKey(node, run, step);
-          const wanted = { order, from, ...(isResult && { isResult }) };
-          const output = keys.outputPartKey(wanted, viewer);
-          const query = keys.puppetDbQueryKey(viewer);
-          const task = keys.taskQuestionKey(node, step, viewer);
-          const result = keys.orderResultKey(order);
-          expect([output, query, task, result].map(keys.parseOutputPartKey)).toEqual([
-            wanted,
-            undefined,
-            undefined,
-            undefined,
-          ]);
-          expect([output, query, task, result].map(keys.taskOfQuestionKey)).toEqual([
-            undefined,
-            undefined,
-            step,
-            undefined,
-          ]);
-          expect([output, query, task, result].map(keys.puppetDbAnswerKey)).toEqual([
-            undefined,
-            `nodes/~/orders/puppetdb~${viewer}/answer/result`,
-            undefined,
-            undefined,
-          ]);
-          expect(keys.taskOfQuestionKey(keys.taskQuestionKey(node, keys.allTasks, viewer))).toBe(
-            keys.allTasks,
-          );
-        },
-      ),
+      fc.property(name, name, name, name, (node, run, step, viewer) => {
+        const order = keys.orderKey(node, run, step);
+        const query = keys.puppetDbQueryKey(viewer);
+        const task = keys.taskQuestionKey(node, step, viewer);
+        const result = keys.orderResultKey(order);
+        expect([query, task, result].map(keys.taskOfQuestionKey)).toEqual([undefined, step, undefined]);
+        expect([query, task, result].map(keys.puppetDbAnswerKey)).toEqual([
+          `nodes/~/orders/puppetdb~${viewer}/answer/result`,
+          undefined,
+          undefined,
+        ]);
+        expect(keys.taskOfQuestionKey(keys.taskQuestionKey(node, keys.allTasks, viewer))).toBe(keys.allTasks);
+      }),
     );
   });
 });

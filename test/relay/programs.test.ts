@@ -6,14 +6,13 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import {
-  outputPartKey,
   packagePartKey,
   canonicalWorkJson,
   readNodeRecord,
-  readOutputPart,
   taskQuestionKey,
 } from '../../src/orchestration/plans/index.ts';
-import type { OutputPart, ProgramWork, Work } from '../../src/orchestration/plans/index.ts';
+import { OutputReader } from '../../src/orchestration/outputs/index.ts';
+import type { ProgramWork, Work } from '../../src/orchestration/plans/index.ts';
 import { encryptCatalog, makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
 import { classOf, Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
@@ -40,14 +39,12 @@ const command = (text: string): Work => ({ kind: 'command', command: text });
 let viewers = 0;
 
 /** What somebody sees who looks at the order's output from this place on. */
-const part = async (order: string, from: number): Promise<OutputPart & { readonly text: string }> => {
-  const client = site.connect();
-  const key = outputPartKey({ order, from }, `v${(viewers += 1)}`);
-  await client.declare(key);
-  const { value } = await client.await(key);
-  const read = readOutputPart(value ?? new Uint8Array());
-  if (!read.ok) throw new Error(read.problem);
-  return { ...read.value, text: Buffer.from(read.value.bytes, 'base64').toString() };
+const part = async (order: string, from: number) => {
+  const cursor = new OutputReader(site.connect()).open({ order, from });
+  const first = await cursor.next();
+  const isLast = first?.isLast === true || (await cursor.next(500))?.isLast === true;
+  cursor.close();
+  return { ...first, isLast, text: Buffer.from(first?.bytes ?? []).toString() };
 };
 
 describe('env_vars and run_as', () => {
@@ -269,7 +266,7 @@ describe('the output', () => {
     await relay();
     const order = await node.give(command('true'));
     await node.result(order);
-    expect(await part(order, 0)).toEqual({ at: 0, bytes: '', text: '', isLast: true });
+    expect(await part(order, 0)).toMatchObject({ at: 0, text: '', isLast: true });
   });
 
   test('is gone after three days, also if no other order comes', async () => {

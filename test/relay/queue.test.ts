@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { StateDirectory } from '../../src/relay/state-directory.ts';
-import { Site, ask, eventually } from './support/site.ts';
+import { Site, eventually } from './support/site.ts';
 import type { RunningRelay } from './support/site.ts';
 
 let site: Site;
@@ -50,18 +50,6 @@ const offlineRelay = async (options: Parameters<Site['relay']>[0] = {}): Promise
   await relay.connected(false);
   return relay;
 };
-
-test('the command of the first release gets a timeout for its write, since it does not know 202', async () => {
-  const relay = await offlineRelay();
-  const body = { key: 'nodes/a', value_base64: 'b25l', timeout_ms: 1 };
-  const first = { 'content-type': 'application/json' };
-  expect(await ask(relay.socket, '/v1/resolve', { body, headers: first })).toMatchObject({
-    status: 408,
-    body: { error: { code: 'TIMED_OUT', retryable: false, details: { queued: 1 } } },
-  });
-  for (const headers of [{}, { ...first, accept: '*/*' }, { ...first, 'user-agent': 'futurestore' }])
-    expect(await ask(relay.socket, '/v1/resolve', { body, headers })).toMatchObject({ status: 202 });
-});
 
 // Promise: relay-queue
 test('a write is answered only when it is on disk', async () => {

@@ -269,21 +269,6 @@ test('it accepts the orders of a loop only for the nodes that were signed', asyn
   );
 });
 
-test.each(['lockstep', 'concurrency in percent'])(
-  'no run starts if a relay that demands a signature is too old to compile %s',
-  async (keyword) => {
-    const key = nodeRecordKey('db1');
-    const current = Buffer.from((await operator.client.get(key))?.value ?? []).toString();
-    onTestFinished(async () => void (await operator.client.resolve(key, current, { supersede: true })));
-    await operator.client.resolve(key, current.replace(`"${keyword}",`, ''), { supersede: true });
-    await publish(planText().replace('timeout: 10m', 'concurrency: 50%'), '--key', 'ops.key');
-    expect((await operator.run(['plan', 'start', 'deploy', 'version=7'])).stderr).toContain(
-      `the relay on db1 is too old for a signed plan with ${keyword}: update it`,
-    );
-    expect(noted()).toBe('');
-  },
-);
-
 test('it refuses a plan that was signed with another key, or for other nodes', async () => {
   await publish(planText(), '--key', 'other/ops.key');
   expect(await forge()).toContain('the signature does not match the operator key "ops"');

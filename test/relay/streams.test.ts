@@ -9,13 +9,7 @@ import type { Client } from '../../src/client/index.ts';
 import { signedProgram } from '../../src/orchestration/operations/index.ts';
 import { OutputReader } from '../../src/orchestration/outputs/index.ts';
 import type { OutputClient } from '../../src/orchestration/outputs/index.ts';
-import {
-  nodeRecordKey,
-  orderContentType,
-  readNodeRecord,
-  taskWorkOf,
-  writeNodeRecord,
-} from '../../src/orchestration/plans/index.ts';
+import { nodeRecordKey, orderContentType, taskWorkOf } from '../../src/orchestration/plans/index.ts';
 import type { OrderDataKind } from '../../src/orchestration/plans/index.ts';
 import { makeOperatorKey, TaskLibrary } from '../../src/orchestration/work/index.ts';
 import { certificateKey } from '../../src/protocol/keys/index.ts';
@@ -76,32 +70,15 @@ const read = async (
   }
 };
 
-/** Counts the writes, by which the old way shows. */
-const counting = (
-  reader: Required<OutputClient>,
-  more: Partial<OutputClient> = {},
-): OutputClient & { writes: number } => ({
-  writes: 0,
-  get: (...given) => reader.get(...given),
-  await: (...given) => reader.await(...given),
-  openStream: (request) => reader.openStream(request),
-  batch(...given) {
-    this.writes += 1;
-    return reader.batch(...given);
-  },
-  ...more,
-});
-
 describe('output', () => {
   // Promise: reading-output-has-no-side-effects
   test.each([
     ['a connection', () => client],
     ["the relay's socket", () => new RelayClient(relay.socket)],
   ])('is read through %s without a write', async (_, make) => {
-    const reader = counting(make());
+    const reader = make();
     expect(await read(reader, await finished('seq 100000'))).toBe(numbers);
     expect(await read(reader, 'nodes/web1/orders/none/step.1')).toBeUndefined();
-    expect(reader.writes).toBe(0);
   });
 
   test('is followed across a lost server and a restart of the relay, each line once', async () => {
@@ -122,23 +99,6 @@ describe('output', () => {
       node.go();
     }
     expect(seen).toEqual(['one', 'two']);
-  });
-
-  test('is asked for through futures if the relay is old', async () => {
-    const order = await finished('echo old');
-    const record = readNodeRecord((await client.get(nodeRecordKey('web1')))?.value ?? new Uint8Array());
-    if (!record.ok) throw new Error(record.problem);
-    await client.resolve(nodeRecordKey('web1'), writeNodeRecord({ ...record.value, knows: ['command'] }), {
-      supersede: true,
-    });
-    const reader = counting(client);
-    expect([await read(reader, order), reader.writes]).toEqual(['old\n', 2]);
-  });
-
-  test('is asked for through futures if a server is old', async () => {
-    const openStream = () => Promise.reject(new FuturestoreError('VERSION_NOT_SUPPORTED', 'old'));
-    const reader = counting(client, { openStream });
-    expect([await read(reader, await finished('echo old')), reader.writes]).toEqual(['old\n', 2]);
   });
 });
 

@@ -50,8 +50,6 @@ const again = new Set([
 ]);
 
 export class AccessOperator {
-  /** A server has refused new policies because it could not reach a member. A revocation must never need that. */
-  needsAllMembers = false;
   readonly #world: AccessOperatorWorld;
   readonly #waiting: Asked[] = [];
   #client: Client | undefined;
@@ -139,8 +137,6 @@ export class AccessOperator {
         counts.add(`${wish.kind}: ${error.code}`);
         trace.say(`the access operator was answered: ${error.code}: ${error.message}`);
         this.#refusal = error;
-        this.needsAllMembers ||=
-          wish.kind === 'apply_policies' && error.message.includes('replace it if it is lost');
         time.after(againMs, time.world, 'input', () => {
           if (this.#current === asked) this.#ask(asked, true);
         });

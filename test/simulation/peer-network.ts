@@ -170,7 +170,6 @@ export class PeerNetwork {
   readonly #loses: (message: Message) => boolean;
   /** Called for each batch, just before the receiver gets it. */
   readonly #onReceived: (to: number, from: number, batch: PeerBatch) => void;
-  readonly #version: number;
   readonly #onRefused: (member: number, by: number, why: PeerRefusal) => void;
 
   constructor(options: {
@@ -180,14 +179,11 @@ export class PeerNetwork {
     readonly counts: Counts;
     readonly conditions: NetworkConditions;
     readonly encodes: boolean;
-    /** The protocol version of all links. */
-    readonly version?: number | undefined;
     readonly onSent: (message: Message) => void;
     readonly loses: (message: Message) => boolean;
     readonly onReceived: (to: number, from: number, batch: PeerBatch) => void;
     readonly onRefused: (member: number, by: number, why: PeerRefusal) => void;
   }) {
-    this.#version = options.version ?? peerProtocolVersion;
     this.#onRefused = options.onRefused;
     this.#onSent = options.onSent;
     this.#loses = options.loses;
@@ -449,7 +445,7 @@ export class PeerNetwork {
     link.lastArrivalMs = 0;
     link.busyUntilMs = 0;
     this.#time.after(this.#latencyMs(), sender.life, 'input', () => {
-      if (link.up?.sender === sender) sender.events.connected(asMemberId(link.to), this.#version);
+      if (link.up?.sender === sender) sender.events.connected(asMemberId(link.to), peerProtocolVersion);
     });
     // The receiver knows that the sender is up, so it dials back at once.
     this.#dial(this.#link(link.to, link.from));

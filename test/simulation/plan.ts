@@ -397,8 +397,6 @@ export interface Plan {
   };
   /** Whether batches between servers are encoded and decoded as on real links. */
   readonly encodesPeers?: boolean;
-  /** Each server takes its peers for servers of this older protocol version. */
-  readonly peerVersion?: number;
   /** Whether the configuration files of the servers are kept up to date. Otherwise each keeps the file of its first start. */
   readonly filesFollow?: boolean;
   /** The servers' setting. Default: 'majority'. */

@@ -261,9 +261,8 @@ const until = (
   return world.failure === undefined;
 };
 
-/** Policies that an older server could not read are refused while a member's version is unknown. The operator follows that refusal's advice. */
-const replaceLostServers = ({ plan, operator, accessOperator }: World): void => {
-  if (plan.replacesLost === true || accessOperator.needsAllMembers) operator.cleanUp();
+const replaceLostServers = ({ plan, operator }: World): void => {
+  if (plan.replacesLost === true) operator.cleanUp();
 };
 
 /** Runs until every request has ended. Keys that somebody awaits are settled, so that the awaits end too. */

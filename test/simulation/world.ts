@@ -141,7 +141,6 @@ export class World {
       counts: this.happenings,
       conditions: { ...plan.network },
       encodes: plan.encodesPeers === true,
-      version: plan.peerVersion,
       onRefused: (member, by, refusal) => this.#refused(member, by, refusal),
       onSent: (message) => this.judge(() => this.consensus.sent(message)),
       loses: (message) => this.faults.ambushes.waits && this.faults.ambushes.sent(message),

@@ -62,10 +62,7 @@ export type PermissionCheck = (operation: Pick<Operation, 'kind' | 'key'>) => st
 
 /** Lets a preview fail as the writes would. The servers still decide, and are the only judge if they are too old to report rights. */
 export const permissionCheck = async ({ client, timeoutMs }: Cluster): Promise<PermissionCheck> => {
-  const rights = await client.rights?.({ timeoutMs }).catch((error: unknown) => {
-    if (hasErrorCode(error, 'VERSION_NOT_SUPPORTED')) return undefined;
-    throw error;
-  });
+  const rights = await client.rights?.({ timeoutMs });
   const name = client.state.server?.principal ?? '';
   const principal = parsePrincipal(name);
   if (rights === undefined || principal === undefined) return () => undefined;

@@ -9,7 +9,6 @@ import type {
   OperationResult,
 } from '../../protocol/index.ts';
 import type { OutputStream } from './environment.ts';
-import { rollbacksOf } from './rollback.ts';
 import { expectedServerVersion, isBehind } from './version-order.ts';
 
 export { amountOfBytes, escapeForTerminal } from '../../lib/text/index.ts';
@@ -229,8 +228,6 @@ export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: 
     for (const warning of warnings)
       output.write(`${escapeForTerminal(name)}: ${escapeForTerminal(warning)}\n`);
   writeOutdatedVersions(output, status);
-  for (const { to, advice } of rollbacksOf(status.members))
-    if (advice !== undefined) output.write(`rollback to ${to}: ${escapeForTerminal(advice)}\n`);
 };
 
 const writeStatusTable = (output: OutputStream, status: ClusterStatus, nowMs: number): void => {

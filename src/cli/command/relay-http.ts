@@ -101,7 +101,7 @@ function send(
 }
 
 const headersFor = (payload: string | Uint8Array): OutgoingHttpHeaders => ({
-  // The relay takes a request without a user agent for the first release's command, which does not understand 202 (write queued).
+  // A relay of 0.5 answers a request without a user agent with an error, where 202 (write queued) is due.
   'user-agent': 'futurestore',
   'content-type': typeof payload === 'string' ? 'application/json' : 'application/octet-stream',
   'content-length': Buffer.byteLength(payload),

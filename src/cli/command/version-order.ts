@@ -16,7 +16,7 @@ const sortKeyOf = (version: string): string | undefined => {
   return `${numbers}${suffix}`.replaceAll(/\d+/g, (digits) => digits.padStart(20, '0'));
 };
 
-export const isVersion = (version: string): boolean => sortKeyOf(version) !== undefined;
+const isVersion = (version: string): boolean => sortKeyOf(version) !== undefined;
 
 /** False if either version is unknown. */
 export const isBehind = (version: string, other: string): boolean => {

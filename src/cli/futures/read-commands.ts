@@ -31,7 +31,6 @@ import {
   valueAsLine,
   writeStatus,
 } from '../command/output.ts';
-import { rollbacksOf } from '../command/rollback.ts';
 import { expectedServerVersion, isBehind } from '../command/version-order.ts';
 import { watch, type WatchOptions } from './watch-command.ts';
 
@@ -367,8 +366,6 @@ const writeListAsTable = async (
 /** Fills in the members' optional fields, and marks those that run an outdated version with `behind`. */
 const statusAsJson = ({ members, ...rest }: ClusterStatus): Record<string, unknown> => ({
   ...rest,
-  rollback: rollbacksOf(members)[0]?.method,
-  rollbacks: rollbacksOf(members).map(({ to, method }) => ({ to, method })),
   members: members.map((member) => ({
     ...member,
     heardMsAgo: member.heardMsAgo ?? null,

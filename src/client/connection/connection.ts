@@ -391,8 +391,12 @@ export class Connection {
     if (frame.welcome !== undefined) {
       const mismatch = this.#servers.accept(link.endpoint, frame.welcome);
       if (mismatch !== undefined) {
-        const error = new FuturestoreError('UNAVAILABLE', mismatch.message);
-        const verdict = mismatch.kind === 'other_cluster' ? 'refused' : 'retry';
+        const error = new FuturestoreError(
+          mismatch.kind === 'too_old' ? 'VERSION_NOT_SUPPORTED' : 'UNAVAILABLE',
+          mismatch.message,
+        );
+        const verdict =
+          mismatch.kind === 'other_cluster' || mismatch.kind === 'too_old' ? 'refused' : 'retry';
         // The code makes the server warn its operators.
         const code = mismatch.kind === 'second_cluster' ? closeCodes.secondCluster : normalClosure;
         this.#dropLink(link.id, { verdict, error }, code);

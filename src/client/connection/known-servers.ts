@@ -4,7 +4,7 @@
  * A server's list adds addresses at once. But a server that is cut off, or was removed while it was down, lists the members of the past. So
  * addresses are forgotten only when the server has shown that it reaches a majority.
  */
-import { foundingIdLevel, type Welcome } from '../../protocol/index.ts';
+import { serverLevelLeast, type Welcome } from '../../protocol/index.ts';
 import type { LearnedServers, ServerMemory, ServerSettings } from '../base/index.ts';
 import { endpointProblem, isSameEndpoint } from './endpoints.ts';
 
@@ -12,7 +12,7 @@ const learnedMax = 64;
 
 /** Why a server must not get this client's requests. */
 export interface Mismatch {
-  readonly kind: 'other_cluster' | 'second_cluster' | 'no_data';
+  readonly kind: 'other_cluster' | 'second_cluster' | 'no_data' | 'too_old';
   readonly message: string;
 }
 
@@ -79,6 +79,11 @@ export class KnownServers {
   accept(endpoint: string, welcome: Welcome): Mismatch | undefined {
     if (this.#isLearned(endpoint) && welcome.clusterId !== this.#learned.clusterId)
       return { kind: 'other_cluster', message: `${endpoint} now belongs to another cluster` };
+    if ((welcome.level ?? 1) < serverLevelLeast)
+      return {
+        kind: 'too_old',
+        message: `${endpoint} runs a release before 0.5: upgrade the servers first, with their own release's command`,
+      };
     const mismatch = this.#foundingMismatch(endpoint, welcome);
     if (mismatch?.kind === 'second_cluster') this.#hasMetSecondCluster = true;
     if (mismatch !== undefined) return mismatch;
@@ -88,7 +93,7 @@ export class KnownServers {
 
   /** A restored or renamed cluster has a new id, and the client follows it. */
   #foundingMismatch(endpoint: string, welcome: Welcome): Mismatch | undefined {
-    const { clusterId, foundingId, revision, level = 0 } = welcome;
+    const { clusterId, foundingId, revision } = welcome;
     const known = this.#founding;
     if (known?.clusterId !== clusterId || known.foundingId === foundingId) return undefined;
     if (foundingId !== undefined) {
@@ -98,8 +103,9 @@ export class KnownServers {
       return { kind: 'second_cluster', message };
     }
     // An empty server could found a second cluster while this client is connected to it.
-    const isEmpty = revision === 0 && level >= foundingIdLevel;
-    return isEmpty ? { kind: 'no_data', message: `${endpoint} has not joined the cluster yet` } : undefined;
+    return revision === 0
+      ? { kind: 'no_data', message: `${endpoint} has not joined the cluster yet` }
+      : undefined;
   }
 
   /** The client now uses the server at `endpoint`, which has sent this welcome. */

@@ -386,10 +386,7 @@ export class OpenedStream implements Stream {
 
   /** Ends the attempt and schedules another, or fails the stream if a retry cannot help. */
   #retryOrFail({ code, message, retryAfterMs = 0 }: Failure): void {
-    // A private stream that has worked before is retried if one end has moved to an older server, which may be upgraded soon.
-    const waitsForUpgrade = code === 'VERSION_NOT_SUPPORTED' && this.#isPrivate && this.#wasEverAccepted;
-    if (!errorDefinitions[code].retryable && !waitsForUpgrade)
-      return this.fail(new FuturestoreError(code, message));
+    if (!errorDefinitions[code].retryable) return this.fail(new FuturestoreError(code, message));
     this.#endAttempt();
     // The node sends unread chunks again. Keeping them would add a window of memory with each connection.
     this.#unread.clear();

@@ -5,7 +5,7 @@
  * relay's. Each end sends through a wire, which is its stream number on the present connection. In a private stream, the client proves with
  * its caller key that it gave the order.
  */
-import { FuturestoreError, StreamPacer, streamProblem, streamsLevel } from '../../protocol/index.ts';
+import { FuturestoreError, StreamPacer, streamProblem } from '../../protocol/index.ts';
 import type { Failure, StreamOpen, StreamPacket, Welcome } from '../../protocol/index.ts';
 import { nodeOfKey } from '../../protocol/keys/index.ts';
 import type { ClientEnvironment, ClientLogger } from '../base/index.ts';
@@ -130,10 +130,6 @@ export class Streams implements OpenerOwner {
   wireFor(receive: Receive): Wire | Failure | undefined {
     const connection = this.#connection;
     if (connection === undefined) return undefined;
-    if (!supportsStreams(connection.server)) {
-      const message = `${connection.server.serverName} is too old for streams: upgrade all servers`;
-      return { code: 'VERSION_NOT_SUPPORTED', message };
-    }
     const stream = this.#nextStreamNumber;
     // Streams that the client opens have odd numbers. The server uses the even ones.
     this.#nextStreamNumber += 2;
@@ -149,8 +145,7 @@ export class Streams implements OpenerOwner {
   /** Tells the server that this client accepts streams, if it does. */
   #announceListening(): void {
     if (this.#acceptorContext === undefined || this.#connection === undefined) return;
-    const { server, link } = this.#connection;
-    if (supportsStreams(server)) link.sendStreams([{ kind: 'listen' }]);
+    this.#connection.link.sendStreams([{ kind: 'listen' }]);
   }
 
   #acceptIncoming(connection: ServerConnection, open: StreamOpen): void {
@@ -209,8 +204,6 @@ export class Streams implements OpenerOwner {
     return new KeyPair(seals?.callerSecret ?? this.#environment.randomBytes(secretBytes));
   }
 }
-
-const supportsStreams = ({ level = 1 }: Welcome): boolean => level >= streamsLevel;
 
 const forgetStream = ({ receivers, pacer }: ServerConnection, stream: number): void => {
   receivers.delete(stream);

@@ -82,8 +82,8 @@ export type ServerEvent =
     };
 
 export interface Leadership {
-  /** Set if the server leads. While some member runs an older version, `olderMember` is a message about that, and orchestration pauses. */
-  readonly leading?: { readonly olderMember: string | undefined };
+  /** Set if the server leads. */
+  readonly leading?: true;
 }
 
 export interface ServerPort {

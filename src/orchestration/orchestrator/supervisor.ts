@@ -78,8 +78,6 @@ class OrchestratorSupervisor<Event extends ServerEvent> implements ServerListene
   /** Runs the coroutine `#watchHeartbeat`. */
   #watchdog: Driver | undefined;
   #missedProbesMax = initialMissedProbesMax;
-  /** The last logged message about a server with an older version. Orchestration pauses while the leader reports one. */
-  #olderMemberMessage: string | undefined;
   #isStopped = false;
 
   constructor(options: SupervisorOptions<Event>) {
@@ -106,13 +104,7 @@ class OrchestratorSupervisor<Event extends ServerEvent> implements ServerListene
 
   #leadershipChanged({ leading }: Leadership): void {
     if (this.#isStopped) return;
-    const olderMemberMessage = leading?.olderMember;
-    const hasOlderMember = olderMemberMessage !== undefined;
-    if (hasOlderMember && olderMemberMessage !== this.#olderMemberMessage)
-      this.#options.logger.info({}, `runs and deadlock detection are paused: ${olderMemberMessage}`);
-    this.#olderMemberMessage = olderMemberMessage;
-    const mayOrchestrate = leading !== undefined && !hasOlderMember;
-    if (!mayOrchestrate) this.#stopCurrent();
+    if (leading === undefined) this.#stopCurrent();
     else if (this.#current === undefined) this.#waitForWork();
   }
 

@@ -5,7 +5,7 @@
  *
  * Guarantees:
  * - A node sends only output that a client is reading.
- * - Reading writes nothing to the store, unless the relay or a server is too old for streams.
+ * - Reading writes nothing to the store.
  * - A printed line cannot control a terminal or affect the text around it.
  */
 export { OutputReader } from './output-reader.ts';

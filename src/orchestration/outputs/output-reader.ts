@@ -1,5 +1,4 @@
 /** Reads an order's output, while the order runs and for some days afterwards. */
-import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { OutputCursor } from './output-cursor.ts';
 import type { CursorOptions } from './output-cursor.ts';
@@ -54,23 +53,16 @@ const nextStepWithoutOutput = (
 
 export class OutputReader {
   readonly #client: OutputClient;
-  /** Identifies this reader in the keys with which it requests output from relays that have no streams. */
-  readonly #viewer: string;
   readonly #answerWithinMs: number;
 
-  constructor(
-    client: OutputClient,
-    answerWithinMs = defaultAnswerMs,
-    viewer = randomBytes(6).toString('hex'),
-  ) {
-    this.#viewer = viewer;
+  constructor(client: OutputClient, answerWithinMs = defaultAnswerMs) {
     this.#client = client;
     this.#answerWithinMs = answerWithinMs;
   }
 
   /** Opens a cursor, which the caller must read to its end or close. */
   open(options: CursorOptions): OutputCursor {
-    return new OutputCursor(this.#client, options, this.#viewer, this.#answerWithinMs);
+    return new OutputCursor(this.#client, options, this.#answerWithinMs);
   }
 
   /** Yields each byte once, across restarts of the relay. The last piece has `end`. */

@@ -1,20 +1,7 @@
-/** Types shared by the two ways of fetching output: streams and futures. */
-import type { Future, Stream, StreamRequest } from '../../client/index.ts';
-import type { Operation } from '../../protocol/index.ts';
-
-interface Limits {
-  readonly timeoutMs: number;
-  readonly signal?: AbortSignal;
-}
+import type { Stream, StreamRequest } from '../../client/index.ts';
 
 export interface OutputClient {
-  get?(key: string, limits: Limits): Promise<Future | undefined>;
   openStream?(request: StreamRequest): Promise<Stream>;
-  batch(operations: readonly Operation[], limits: Limits): Promise<unknown>;
-  await(
-    alternatives: { readonly anyOf: readonly (readonly string[])[] },
-    limits: Limits,
-  ): Promise<{ readonly futures: readonly Future[] }>;
 }
 
 export interface FetchedOutput {

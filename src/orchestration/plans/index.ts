@@ -95,8 +95,6 @@ export {
   orderKey,
   orderResultKey,
   ordersOfRunPattern,
-  outputPartKey,
-  parseOutputPartKey,
   packagePartKey,
   planResultKey,
   planRunKey,
@@ -111,7 +109,7 @@ export {
   taskOfQuestionKey,
   taskQuestionKey,
 } from '../../protocol/keys/index.ts';
-export type { ParsedPlanOrOrderKey, WantedOutput } from '../../protocol/keys/index.ts';
+export type { ParsedPlanOrOrderKey } from '../../protocol/keys/index.ts';
 export { compilePlan, type CompiledPlan, type PlanContext } from './language/compile.ts';
 export { nodesWithoutCluster, selectGroup, selectNodes } from './language/nodes.ts';
 export type { SelectorData, KnownNode, SelectedNodes, MissingSelectorData } from './language/nodes.ts';
@@ -167,13 +165,7 @@ export { isRunId, runIdAt } from './runs/run-id.ts';
 export { toleratedText } from './runs/view.ts';
 export { runPreview, type RunPreview } from './runs/run-preview.ts';
 export { startRunWrite } from './runs/run-start.ts';
-export {
-  autoRerunPlanName,
-  isAutoRerunOrder,
-  rerunsFeature,
-  runHeartbeatMs,
-  rerunWaitPlanName,
-} from './runs/auto-rerun.ts';
+export { autoRerunPlanName, isAutoRerunOrder, runHeartbeatMs, rerunWaitPlanName } from './runs/auto-rerun.ts';
 export { boltPlanName, isAdHoc, isAdHocName, runTitle, shownCause, withSelectors } from './runs/run-title.ts';
 export type * from './published/schedule.ts';
 export { taskValues, valueOfText } from './tasks/task-values.ts';
@@ -206,11 +198,10 @@ export { arrangedNet } from './drawing/arrangement.ts';
 export { netOfRun } from './drawing/marking.ts';
 export { withExistingValues } from './check/values.ts';
 export { namedMax, nodeNamesText } from './nodes/node-names.ts';
-export { nodeRecordsByName, signedKeywordsProblem, unfitNodesProblem } from './nodes/unfit-nodes.ts';
+export { nodeRecordsByName, unfitNodesProblem } from './nodes/unfit-nodes.ts';
 export { provePlan, type PlanProof } from './proof/prove.ts';
 export { proofLines } from './proof/report.ts';
 export { withEnforcedApprovals } from './proof/controls.ts';
-export { keywordMissedIn, newerKeywords, newerKeywordsIn } from './published/newer-keywords.ts';
 export * from './published/signed-plan.ts';
 export { readSignedPlan, readSignedText, signedPlanBytesMax } from './records/signed-plans.ts';
 export { noScripts, storedSources, type PlanHolder } from './published/stored-sources.ts';

@@ -21,7 +21,7 @@ import {
   type ParsedRerunKey,
 } from '../../protocol/keys/index.ts';
 import type { RecordReadResult } from '../../protocol/schemas/index.ts';
-import { rerunsFeature, autoRerunPlanName, readNodeRecord } from '../plans/index.ts';
+import { hasOldRelay, autoRerunPlanName, readNodeRecord } from '../plans/index.ts';
 import { readNodeState, type NodeState } from './node-state.ts';
 import { PlanRuns } from './plan-runs.ts';
 import { presentAnswer, PresentInputs, type PresentAnswer, type PresentInput } from './present-inputs.ts';
@@ -138,7 +138,7 @@ const relayOf = (nodeRecord: Future | undefined): SiteNode['relay'] => {
     acceptsAgent: record.takes.includes('agent'),
     sessionGraceMs: record.sessionGraceMs ?? 0,
     heardAtMs: nodeRecord?.changedAtMs ?? 0,
-    knowsReruns: record.knows?.includes(rerunsFeature) === true,
+    knowsReruns: !hasOldRelay(record),
   };
 };
 

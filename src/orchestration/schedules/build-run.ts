@@ -4,9 +4,7 @@
  * The result is a run, a refusal, or `wanted`: further facts about nodes, such as groups, with which the caller must try again.
  */
 import {
-  newerKeywordsIn,
   nodeRecordsByName,
-  signedKeywordsProblem,
   unfitNodesProblem,
   unknownResultProblem,
   type PlanRun,
@@ -34,14 +32,7 @@ export const buildRun = (source: RunSource, inventory: Inventory): BuiltRun => {
   if (unknownResult !== undefined) return refused('invalid_plan', unknownResult);
   const { steps } = built.run.plan;
   const records = nodeRecordsByName(built.allowedNodes);
-  const isSigned = source.kind !== 'schedule' && source.publication.signature !== undefined;
-  const keywords = isSigned
-    ? newerKeywordsIn(source.publication, {
-        ...built.run.publication?.parameters,
-        ...source.publication.fixed,
-      })
-    : [];
-  const unfit = unfitNodesProblem(steps, records) ?? signedKeywordsProblem(steps, keywords, records);
+  const unfit = unfitNodesProblem(steps, records);
   return unfit === undefined ? built : refused('unfit_nodes', unfit);
 };
 

@@ -4,45 +4,11 @@
  * They have the form of order results, because policies already let clients and nodes write those. A `~`, which no real run id contains,
  * tells them apart. ID is unique for the client that asks.
  *
- *     nodes/NODE/orders/RUN~ID/ORDER~OFFSET/result   an order's output; with `r` before the offset, its task's result
  *     nodes/NODE/orders/tasks~ID/TASK/result         a task's description; with `~` as TASK, the list of all tasks
  *     nodes/~/orders/puppetdb~ID/query/result        a PuppetDB query
  *     nodes/~/orders/puppetdb~ID/answer/result       its answer
  */
-import { orderKey, parseOrderKey, orderResultKey } from './orders.ts';
-
-/** A request for a part of an order's output. */
-export interface WantedOutput {
-  /** The key of the order. */
-  readonly order: string;
-  /** The offset of the first byte. */
-  readonly from: number;
-  /** Asks for a task's JSON result instead of its output. Only for a result that was kept on the node. */
-  readonly isResult?: true;
-}
-
-/** A client declares this future, and the node resolves it with the requested part of the output. */
-export const outputPartKey = ({ order, from, isResult }: WantedOutput, askerId: string): string => {
-  const { node = '', run = '', name = '' } = parseOrderKey(order) ?? {};
-  const resultMarker = isResult === true ? 'r' : '';
-  return orderResultKey(orderKey(node, `${run}~${askerId}`, `${name}~${resultMarker}${from}`));
-};
-
-/** Matches, for example, `nodes/web1/orders/run7~a1b2/deploy.1~4096/result`. */
-const outputPartPattern =
-  /^(?<prefix>nodes\/[^/]+\/orders)\/(?<run>[^/~]+)~[^/~]+\/(?<name>[^/~]+)~(?<resultMarker>r?)(?<from>\d{1,15})\/result$/;
-
-/** Parses an `outputPartKey`. Undefined for all other keys. */
-export const parseOutputPartKey = (key: string): WantedOutput | undefined => {
-  const groups = outputPartPattern.exec(key)?.groups;
-  if (groups === undefined) return undefined;
-  const { prefix, run, name, resultMarker, from } = groups;
-  return {
-    order: `${prefix}/${run}/${name}`,
-    from: Number(from),
-    ...(resultMarker === 'r' && { isResult: true }),
-  };
-};
+import { orderKey, orderResultKey } from './orders.ts';
 
 const taskRunPrefix = 'tasks';
 /** Used instead of a task's name to list all tasks. */

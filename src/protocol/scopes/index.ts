@@ -30,7 +30,7 @@ export * from './roles.ts';
 export * from './scope.ts';
 export * from './segment-trie.ts';
 export * from './sensitive-values.ts';
-export { hasStartRule, isPublishableName, planOfRunId, requestBytesMax } from './start-rule.ts';
+export { isPublishableName, planOfRunId, requestBytesMax } from './start-rule.ts';
 export * from './token-claims.ts';
 export * from './token-names.ts';
 export * from './variable-sources.ts';

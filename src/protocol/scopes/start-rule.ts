@@ -5,7 +5,7 @@
  * id, and no pattern can match a part of a segment. So the compiled rule lists its plans in `follows`, and the permission check compares
  * them with `planOfOrders`.
  */
-import type { KeyVerb, PolicyDocument, RuleDocument } from './document.ts';
+import type { KeyVerb, RuleDocument } from './document.ts';
 import { parsePattern, type Pattern } from './patterns.ts';
 import type { Principal } from './scope.ts';
 import type { ReportPolicyProblem, RuleBody } from './compiled-rule.ts';
@@ -104,6 +104,3 @@ export const compileStartRule = (
     { ...allow, keyVerbs: new Set(['resolve', 'delete']), patterns: ownRequestPatterns },
   ];
 };
-
-export const hasStartRule = ({ policies }: PolicyDocument): boolean =>
-  Object.values(policies).some((rules) => rules.some(({ start, follow }) => (start ?? follow) !== undefined));

@@ -3,14 +3,13 @@
  *
  * A program can declare a future with a lease, so that the future is rejected if the program exits (`lease-routes.ts`).
  */
-import type { IncomingMessage } from 'node:http';
 import { withAnySignal } from '../../lib/signals/index.ts';
 import { claimKey } from '../../client/index.ts';
 import type { Operation, OperationResult } from '../../protocol/index.ts';
 import { FuturestoreError, hasErrorCode, markExpired } from '../../protocol/index.ts';
 import { lifetimeMsOf } from '../write-lifetime.ts';
 import type { QueuedWriteOutcome } from '../write-queue.ts';
-import { answerJson, errorAsJson, statusOf } from './answers.ts';
+import { answerJson, errorAsJson } from './answers.ts';
 import { claimRequest, writeRequest } from './bodies.ts';
 import { callOptions, defaultTimeoutMs } from './call.ts';
 import type { Call, RelayServices } from './call.ts';
@@ -85,23 +84,6 @@ const trackInLeases = (
 const connectionProblem = ({ uplink }: RelayServices): string =>
   uplink.connected === undefined && uplink.lastError !== undefined ? `: ${uplink.lastError.message}` : '';
 
-/** The `futurestore` command of the first release is recognisable only by its headers. Other programs may send the same ones. */
-const mayBeFirstReleaseCommand = ({ headers }: IncomingMessage): boolean =>
-  headers['user-agent'] === undefined &&
-  headers.accept === undefined &&
-  headers['content-type'] === 'application/json';
-
-/** Reports that a write is still queued after its timeout. This is never a retryable error, which would make programs resend the write. */
-const answerCommitTimeout = ({ request, response }: Call, id: number, message: string): void => {
-  if (mayBeFirstReleaseCommand(request)) {
-    // That command expects a result in every 2xx response, so it must get an error.
-    const error = { code: 'TIMED_OUT', message, retryable: false, details: { queued: id } };
-    answerJson(response, statusOf.TIMED_OUT, { error });
-  } else {
-    answerJson(response, 202, { queued: { id }, message });
-  }
-};
-
 /** The handler for one kind of write. Responds with 200 once it is committed, or with 202 while it is still queued. */
 export const writeHandler =
   (kind: Operation['kind']) =>
@@ -127,7 +109,7 @@ export const writeHandler =
     } else {
       const unlessExpired = lifetimeMsOf(operation) === undefined ? '' : ', unless it expires first';
       const message = `${kind} ${operation.key} got no response within ${timeoutMs} ms${connectionProblem(relay)}; it is queued as ${id} and will still be sent${unlessExpired}`;
-      answerCommitTimeout(call, id, message);
+      answerJson(call.response, 202, { queued: { id }, message });
     }
   };
 

@@ -2,14 +2,7 @@
  * Keeps three futures about this node current in the store: its node record (what its relay can do, and its Puppet facts), its certificate,
  * and its connection status. Each `maintain` method runs until the relay stops.
  */
-import {
-  featureNames,
-  newerKeywords,
-  rerunsFeature,
-  signedPlansFeature,
-  streamsFeature,
-  workKinds,
-} from '../../orchestration/plans/index.ts';
+import { relayAbilities } from '../../orchestration/plans/index.ts';
 import type { NodeRecord } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { parseNodeKey, parseOrderKey } from '../../protocol/keys/index.ts';
@@ -85,14 +78,7 @@ export class NodeReporter {
       takes: acceptedKinds,
       ...(sandboxed.length > 0 && { sandboxed }),
       // What this version of the relay supports, whether or not its profile accepts it.
-      knows: [
-        ...workKinds,
-        ...featureNames,
-        ...newerKeywords,
-        signedPlansFeature,
-        streamsFeature,
-        rerunsFeature,
-      ],
+      knows: relayAbilities,
       // The node runs its own version of the built-in patch task, whichever version an order names.
       ...(acceptedKinds.includes('task') && { runsOwnPatch: true as const }),
       ...(acceptedKinds.includes('script') && hasPuppet === true && { hasPuppet: true as const }),

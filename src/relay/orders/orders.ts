@@ -99,7 +99,6 @@ export class Orders {
   /** Running orders continue without this process. */
   async stop(): Promise<void> {
     this.#stopping.abort();
-    this.#services.outputs.stop();
     await this.#loops;
   }
 
@@ -125,8 +124,8 @@ export class Orders {
     this.#services.seen.clear();
     const orders = ordersOfNodePattern(nodeOf(principal));
     for await (const event of this.#services.uplink.client.subscribe(orders, { signal })) {
-      // Requests for output and for task descriptions match the same pattern as orders.
-      const wasRequest = this.#services.outputs.handleEvent(event) || this.#taskQuestions.handleEvent(event);
+      // Requests for task descriptions match the same pattern as orders.
+      const wasRequest = this.#taskQuestions.handleEvent(event);
       if (wasRequest) continue;
       this.#services.streams.handleEvent(event);
       this.#services.seen.handleEvent(event);
@@ -180,7 +179,7 @@ const createParts = (
       timers: host,
       onDenied: logMissingRule,
     }),
-    outputs: new Outputs(state.directory, writeReply, host, savedCallerKey),
+    outputs: new Outputs(state.directory, host, savedCallerKey),
     updates: new Updates(options),
     packages: new NodePackages(options),
     puppet: options.puppet ?? new PuppetConfiguration(options.settings?.puppet ?? ''),

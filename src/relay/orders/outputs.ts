@@ -1,92 +1,46 @@
 /**
  * Keeps the output and results of orders on this node's disk, and serves them as streams, while the orders run and for some days
- * afterwards. A reader that cannot use streams requests each part (a range of bytes) by declaring a future, which this class resolves.
+ * afterwards.
  *
  * An order has up to three kinds of data: its output, a task's result, and that result's sensitive value. The last is only for the client
  * that sent the order, which the order's caller key identifies.
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { resolveOperation } from '../../client/index.ts';
-import type { IncomingStream, StreamHandler, SubscriptionEvent } from '../../client/index.ts';
-import { outputIsGone, recordContentType, writeOutputPart } from '../../orchestration/plans/index.ts';
+import type { IncomingStream, StreamHandler } from '../../client/index.ts';
+import { outputIsGone } from '../../orchestration/plans/index.ts';
 import type { OrderDataKind } from '../../orchestration/plans/index.ts';
-import type { Operation } from '../../protocol/index.ts';
-import { parseOutputPartKey } from '../../protocol/keys/index.ts';
-import type { WantedOutput } from '../../protocol/keys/index.ts';
 import { Notifier, until } from '../notifier.ts';
 import type { Files } from '../files.ts';
 import type { Host } from '../host.ts';
-import type { Cancel } from '../timers.ts';
 import { outputName, readOutput, resultName, sensitiveName } from './kept-output.ts';
-import type { OutputPart } from './kept-output.ts';
 
 const pollMs = 200;
 const partBytesMax = 64 * 1024;
-/** A result is read once and whole. In base64, this much still fits into a value. */
-const resultPartBytesMax = 512 * 1024;
 
 const retention = { days: 3, bytesMax: 256 * 1024 * 1024, ordersMax: 1_000 } as const;
 
 /** The final value of a stream that has delivered all its data. */
 const normalEnd = '';
 
-interface PartRequest extends WantedOutput {
-  readonly revision: number;
-}
-
-/** The value that answers a request for a part. `part` is undefined if this node has no data for the order. */
-const encodeAnswer = (
-  { from }: PartRequest,
-  part: OutputPart | undefined,
-  isRunning: boolean,
-): Uint8Array => {
-  if (part === undefined) return writeOutputPart({ at: from, bytes: '', isLast: true, isGone: true });
-  const bytes = Buffer.from(part.bytes).toString('base64');
-  return writeOutputPart({ at: part.at, bytes, isLast: part.isLast && !isRunning });
-};
-
 export class Outputs {
   readonly #outputsDirectory: string;
   readonly #host: Host;
   readonly #files: Files;
-  readonly #write: (operation: Operation) => Promise<unknown>;
-  /** The unanswered requests for parts, by the key of their future. */
-  readonly #requests = new Map<string, PartRequest>();
   /** The directories of the orders that are being carried out, by the keys of the orders. */
   readonly #runningDirectories = new Map<string, string>();
   readonly #callerKeyOf: (order: string) => string | undefined;
   readonly #orderEnded = new Notifier();
-  #cancelPoll: Cancel | undefined;
 
-  constructor(
-    stateDirectory: string,
-    write: (operation: Operation) => Promise<unknown>,
-    host: Host,
-    callerKeyOf: (order: string) => string | undefined,
-  ) {
+  constructor(stateDirectory: string, host: Host, callerKeyOf: (order: string) => string | undefined) {
     this.#callerKeyOf = callerKeyOf;
     this.#host = host;
     this.#files = host.files;
     this.#outputsDirectory = join(stateDirectory, 'outputs');
-    this.#write = write;
   }
 
   handlerOf(kind: OrderDataKind): StreamHandler {
     return { isPrivate: kind === sensitiveName, serve: (stream) => this.#serve(kind, stream) };
-  }
-
-  /** Handles the event if it concerns a request for output, and returns whether it did. */
-  handleEvent(event: SubscriptionEvent): boolean {
-    if (event.kind === 'reset') this.#requests.clear();
-    if (event.kind !== 'future' && event.kind !== 'deleted') return false;
-    const request = parseOutputPartKey(event.key);
-    if (request === undefined) return false;
-    if (event.kind === 'future' && event.future.state === 'pending')
-      this.#requests.set(event.key, { ...request, revision: event.future.revision });
-    else this.#requests.delete(event.key);
-    this.#answerRequests();
-    return true;
   }
 
   /** Registers orders that have started. Several can be carried out together, and then share a directory. */
@@ -105,7 +59,6 @@ export class Outputs {
     }
     this.removeOld();
     this.#orderEnded.notify();
-    this.#answerRequests();
   }
 
   /** Hard-links one kind of data from the directory in which the order ran into the one in which it is kept. */
@@ -119,11 +72,6 @@ export class Outputs {
     this.#files.remove(target);
     this.#files.makeDirectory(target);
     for (const name of names) this.#files.link(join(source, name), join(target, name));
-  }
-
-  stop(): void {
-    this.#cancelPoll?.();
-    this.#requests.clear();
   }
 
   /** Streams the data until the order has finished. Returns the stream's final value: `normalEnd` or `outputIsGone`. */
@@ -183,29 +131,6 @@ export class Outputs {
     const identity = kind === sensitiveName ? `${order} ${callerKey}` : order;
     const name = createHash('sha256').update(identity).digest('hex').slice(0, 32);
     return join(this.#outputsDirectory, kind === outputName ? name : `${name}.${kind}`);
-  }
-
-  /** Resolves each request whose part is available, and polls for the others. */
-  #answerRequests(): void {
-    this.#cancelPoll?.();
-    for (const [key, request] of this.#requests) {
-      const isRunning = this.#runningDirectories.has(request.order);
-      const part = this.#readRequestedPart(request);
-      const hasBytes = part !== undefined && part.bytes.length > 0;
-      if (isRunning && !hasBytes) continue;
-      this.#requests.delete(key);
-      const value = encodeAnswer(request, part, isRunning);
-      const options = { contentType: recordContentType, ifRevision: request.revision };
-      // If the write fails, the reader asks again.
-      this.#write(resolveOperation(key, value, options)).catch(() => undefined);
-    }
-    if (this.#requests.size > 0) this.#cancelPoll = this.#host.after(pollMs, () => this.#answerRequests());
-  }
-
-  #readRequestedPart({ order, from, isResult }: PartRequest): OutputPart | undefined {
-    const kind = isResult ? resultName : outputName;
-    const bytesMax = isResult ? resultPartBytesMax : partBytesMax;
-    return readOutput(this.#dataDirectory(order, kind), from, bytesMax, this.#files);
   }
 
   /** Keeps the newest data that fits within `retention`, and removes the rest. */

@@ -7,7 +7,7 @@ import type { LinkOptions } from './options.ts';
 import type { Members } from './members.ts';
 import type { PeerHello } from './peer-codec.ts';
 import type { PeerAddress, PeerPresence, PeerRefusal } from './types.ts';
-import { foundingSince, peerProtocolVersion, peerProtocolVersionLeast } from './versions.ts';
+import { peerProtocolVersion, peerProtocolVersionLeast, tooOldReason } from './versions.ts';
 
 export type Admission =
   | { readonly kind: 'peer'; readonly peer: PeerAddress }
@@ -28,12 +28,6 @@ const presenceOf = (
   introduction: { name: certificateName, address },
 });
 
-/** An older peer cannot read a refusal with a field that it does not know. */
-const refusalForVersion = (refusal: PeerRefusal, version: number): PeerRefusal => {
-  const { hasHistory: _hasHistory, ...older } = refusal;
-  return version < foundingSince ? older : refusal;
-};
-
 /** `certificateName` has been verified. The hello is only a claim, and is checked against it. */
 export const admissionOf = (
   options: LinkOptions,
@@ -47,7 +41,8 @@ export const admissionOf = (
     members.named(certificateName).length === 0
       ? { kind: 'stranger', reason: 'no member has this name' }
       : { kind: 'refused', refusal: { reason, removed: false } };
-  if (version < peerProtocolVersionLeast || version > peerProtocolVersion) {
+  if (version < peerProtocolVersionLeast) return refuse(tooOldReason(certificateName));
+  if (version > peerProtocolVersion) {
     const supportedRange = `${peerProtocolVersionLeast} to ${peerProtocolVersion}`;
     return refuse(`this server supports protocol versions ${supportedRange}, not ${version}`);
   }
@@ -63,7 +58,7 @@ export const admissionOf = (
   const claimsThisServersId = from === memberId;
   if (claimsThisServersId || claimsAnotherMembersId) return refuse(wrongIdReason);
   const refusal = acceptPeer?.(from, presenceOf(certificateName, hello));
-  if (refusal !== undefined) return { kind: 'refused', refusal: refusalForVersion(refusal, version) };
+  if (refusal !== undefined) return { kind: 'refused', refusal };
   // `acceptPeer` may have added the peer to the members.
   const peer = members.get(from);
   return peer?.name === certificateName ? { kind: 'peer', peer } : refuse(wrongIdReason);

@@ -8,7 +8,10 @@ import { commonNameOf, parseAddress, tlsOptions } from './options.ts';
 import type { LinkOptions } from './options.ts';
 import { encodeFrame } from './peer-codec.ts';
 import type { PeerAddress } from './types.ts';
-import { agreedVersion, peerProtocolVersion, peerProtocolVersionLeast } from './versions.ts';
+import { agreedVersion, peerProtocolVersion, peerProtocolVersionLeast, tooOldReason } from './versions.ts';
+
+/** The peer runs, and may have data. So this counts as a refusal, and not as silence, after which a second cluster could be founded. */
+export class TooOldPeerError extends Error {}
 
 export type LinkPurpose = 'messages' | 'snapshot' | 'streams';
 
@@ -70,6 +73,10 @@ const startTls = (tcp: Socket, options: LinkOptions, peer: PeerAddress, purpose:
     if (version === undefined) {
       const known = `${peerProtocolVersionLeast} to ${peerProtocolVersion}`;
       socket.destroy(new Error(`the peer supports none of the protocol versions ${known}`));
+      return;
+    }
+    if (version < peerProtocolVersionLeast) {
+      socket.destroy(new TooOldPeerError(tooOldReason(peer.name)));
       return;
     }
     const { clusterId, memberId, incarnation, diskId, status, address, lineage } = options;

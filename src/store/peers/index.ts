@@ -20,20 +20,5 @@ export type { PeerCertificates, TlsTransportOptions } from './options.ts';
 /** The codec, for a transport in memory that passes real frames on. */
 export { lengthBytes } from './framing.ts';
 export { decodeFrame, encodeBatch, lineageMax } from './peer-codec.ts';
-export {
-  authorsSince,
-  eventsSince,
-  foundingSince,
-  listClaimsSince,
-  logDecidesSince,
-  orchestratorSince,
-  peerProtocolVersion,
-  revisedWritesSince,
-  peerProtocolVersionLeast,
-  policyChecksSince,
-  sensitiveRuleSince,
-  startRuleSince,
-  streamsSince,
-  waitsSince,
-} from './versions.ts';
+export { peerProtocolVersion } from './versions.ts';
 export * from './types.ts';

@@ -4,8 +4,7 @@
  */
 import type { TLSSocket } from 'node:tls';
 import { codeOf, errorMessage } from '../../lib/values/index.ts';
-import { batchForVersion } from './batch-for-version.ts';
-import { dial, isConnectionRefused } from './dialing.ts';
+import { dial, isConnectionRefused, TooOldPeerError } from './dialing.ts';
 import type { Dialed, LinkPurpose } from './dialing.ts';
 import { FrameAssembler, helloBytesMax } from './framing.ts';
 import { silentLogger } from './options.ts';
@@ -114,7 +113,7 @@ export class OutgoingLink {
       socket.cork();
       if (!isUrgent) process.nextTick(() => this.#uncork(socket));
     }
-    for (const frame of encodeBatch(batchForVersion(batch, this.#protocolVersion))) socket.write(frame);
+    for (const frame of encodeBatch(batch)) socket.write(frame);
     // The ping goes in the same write, because a ping by itself would wake the peer.
     if (!this.#pingedInRound) this.#ping(socket);
     if (isUrgent) this.#uncork(socket);
@@ -162,6 +161,8 @@ export class OutgoingLink {
         failed: (error) => {
           this.#logFailure(withDateAdvice(errorMessage(error), codeOf(error)));
           if (isConnectionRefused(error)) this.#onConnectionRefused();
+          if (error instanceof TooOldPeerError && !this.#closed)
+            this.#events.refused(this.#peer.id, { reason: error.message, removed: false });
         },
         closed: (withError) => this.#onSocketClosed(withError),
       });

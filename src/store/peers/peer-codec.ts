@@ -34,7 +34,6 @@ import {
   policyQuestionToMessage,
 } from './policy-messages.ts';
 import { asWhole, memberIdsOf, raftFromProtobuf, raftToProtobuf } from './raft-messages.ts';
-import { foundingSince } from './versions.ts';
 import {
   waitsAnswerFromMessage,
   waitsAnswerToMessage,
@@ -186,11 +185,9 @@ const helloToMessage = ({
     term: asWhole(term),
     lastIndex: asWhole(lastIndex),
     founds,
-    ...(foundingId !== undefined && hello.version >= foundingSince && { foundingId }),
+    ...(foundingId !== undefined && { foundingId }),
     address,
     lineage: lineage.map(asWhole),
-    // Always 1. Servers of the first release require this field.
-    lineageSince: 1,
   };
 };
 

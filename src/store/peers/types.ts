@@ -43,23 +43,22 @@ export interface PeerStatus {
   readonly version: string;
   /** The server accepts no agents, and leads only if no other server can. */
   readonly draining?: true;
-  /** The server is too busy to take all agents back, so grace periods should pause. Sent from protocol version 13 on. */
+  /** The server is too busy to take all agents back, so grace periods should pause. */
   readonly holdsSessions?: true;
-  /** The newest reading that it knows. Sent from protocol version 14 on. */
+  /** The newest reading that it knows. */
   readonly graceClock?: GraceReading;
-  /** The server's own clock, in milliseconds since 1970. Sent from protocol version 8 on, like `warnings`. */
+  /** The server's own clock, in milliseconds since 1970. */
   readonly wallTimeMs?: number;
-  /** Sent from protocol version 13 on. */
   readonly health?: PeerHealth;
   /** At most 16 warnings for operators. */
   readonly warnings?: readonly string[];
-  /** Its own limit on the store's size. Sent from protocol version 13 on. */
+  /** Its own limit on the store's size. */
   readonly storeBytesMax?: number;
   /** When it saved its newest scheduled snapshot, in milliseconds since 1970. */
   readonly backupAtMs?: number;
-  /** Of the policy file that it enforces. Absent once policies have been applied. Sent from protocol version 13 on. */
+  /** Of the policy file that it enforces. Absent once policies have been applied. */
   readonly policyDigest?: string;
-  /** The members that it would found a cluster with: none if it has `join`. Sent from protocol version 12 on. */
+  /** The members that it would found a cluster with: none if it has `join`. */
   readonly listed?: readonly number[];
 }
 
@@ -72,7 +71,7 @@ export interface PeerBatch {
   readonly forwardTerm: number;
   /** The sender's estimate of cluster time. Absent if the sender does not know it. */
   readonly clusterTimeMs?: number | undefined;
-  /** The sender's own clock, if it does not know cluster time. Sent from protocol version 8 on. */
+  /** The sender's own clock, if it does not know cluster time. */
   readonly wallTimeMs?: number | undefined;
   readonly status?: PeerStatus | undefined;
   /** Asks the leader to hand leadership over to this member. */
@@ -80,10 +79,8 @@ export interface PeerBatch {
   /** An instruction to drain the receiver or to move its agents. It is unrelated to orders for nodes. */
   readonly agentsOrder?: NumberedOrder | undefined;
   readonly agentsOutcome?: NumberedOutcome | undefined;
-  /** Sent from protocol version 8 on, as is the answer. */
   readonly waitsQuestion?: WaitsQuestion | undefined;
   readonly waitsAnswer?: WaitsAnswer | undefined;
-  /** Sent from protocol version 9 on, as is the answer. */
   readonly policyQuestion?: PolicyQuestion | undefined;
   readonly policyAnswer?: PolicyAnswer | undefined;
 }
@@ -183,7 +180,7 @@ export interface PeerLogStatus {
   readonly lastIndex: number;
   /** The server started with an empty log, and counts itself among the founders of a cluster. */
   readonly founds?: boolean;
-  /** Tells clusters with the same id apart. Sent from protocol version 12 on. */
+  /** Tells clusters with the same id apart. */
   readonly foundingId?: string;
 }
 
@@ -211,7 +208,7 @@ export interface PeerRefusal {
   readonly outdated?: true;
   /** The peer has another founding id. */
   readonly secondCluster?: true;
-  /** The refusing server has committed entries, so the peer must not found a cluster. Sent from protocol version 12 on. */
+  /** The refusing server has committed entries, so the peer must not found a cluster. */
   readonly hasHistory?: true;
 }
 
@@ -276,7 +273,7 @@ export interface PeerTransport {
    * receiver has taken the last part. Rejects if the link breaks or the receiver refuses the snapshot.
    */
   sendSnapshot(to: MemberId, term: Term, source: SnapshotSource): Promise<void>;
-  /** Sends on a link that is only for streams. The peer must have version `streamsSince`. Returns false if the packet was dropped. */
+  /** Sends on a link that is only for streams. Returns false if the packet was dropped. */
   sendStream(to: MemberId, packet: RoutedPacket): boolean;
   /** Closes the links for streams in both directions, so that the peer gets `streamsLost`. */
   closeStreams(peer: MemberId): void;

@@ -7,78 +7,21 @@
  */
 import type { TLSSocket } from 'node:tls';
 
-/** The version of the first release, and so the oldest that any server speaks. */
-export const peerProtocolVersionLeast = 7;
+/** The version of 0.5, the oldest release that may run beside this one. */
+export const peerProtocolVersionLeast = 15;
 export const peerProtocolVersion = 15;
 
-/**
- * From this version on, a server tells its peers the time of its own clock, and the warnings for its operators, in its
- * status. A server that does not know cluster time also tells the time with each batch.
- */
-export const wallTimeSince = 8;
+/** Versions from this one on complete the handshake, but only to be refused with a reason. */
+const recognisedLeast = 7;
 
-/** From this version on, a server can ask another one for its open awaits. */
-export const waitsSince = 8;
-
-/** From this version on, a heartbeat may say that it needs no answer. */
-export const unansweredHeartbeatsSince = 8;
-
-/** From this version on, a server has an orchestrator. */
-export const orchestratorSince = 8;
-
-/** From this version on, a server keeps the authors of plan runs and schedules. */
-export const authorsSince = 9;
-
-/** From this version on, a server knows claims that are lists, and the settings for the names in tokens. */
-export const listClaimsSince = 10;
-
-/** From this version on, a server knows the policy rule `start`. */
-export const startRuleSince = 10;
-
-/** From this version on, a server records events. */
-export const eventsSince = 10;
-
-/** From this version on, a server confirms new policies, and accepts those that a server applies by itself. */
-export const policyChecksSince = 9;
-
-/** From this version on, a server's status has the time of its newest backup. */
-export const backupsSince = 9;
-
-/** From this version on, a server passes streams on. */
-export const streamsSince = 10;
-
-/** From this version on, a server knows the field `sensitive` of policy rules. */
-export const sensitiveRuleSince = 11;
-
-/** From this version on, a server reports its list of members, and its cluster's founders and founding id. */
-export const foundingSince = 12;
-
-/** From this version on, a server's status has the digest of its policy file. */
-export const policyDigestSince = 13;
-
-/** From this version on, an overloaded server can ask the leader to let no session expire. */
-export const sessionHoldSince = 13;
-
-/** From this version on, a server's status has the clock for grace periods. */
-export const graceClockSince = 14;
-
-/** From this version on, a server's status has its health. */
-export const healthSince = 13;
-
-/** From this version on, a server reports its limit on the store's size. */
-export const sizeLimitSince = 13;
-
-/** From this version on, the log has writes with limits or refusals, and deletes expired keys to make room. */
-export const logDecidesSince = 14;
-
-/** From this version on, the log has writes whose `supersede` also replaces a TTL, and writes that need no permission. */
-export const revisedWritesSince = 15;
+export const tooOldReason = (name: string): string =>
+  `${name} runs a release before 0.5, which cannot work beside this one: upgrade all servers to 0.5 first, or stop them all and start this release on each`;
 
 const prefix = 'futurestore-peer/';
 
 /** The names that are offered in the TLS handshake, the newest first. */
 export const applicationProtocols: readonly string[] = Array.from(
-  { length: peerProtocolVersion - peerProtocolVersionLeast + 1 },
+  { length: peerProtocolVersion - recognisedLeast + 1 },
   (_, older) => `${prefix}${peerProtocolVersion - older}`,
 );
 

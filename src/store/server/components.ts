@@ -7,7 +7,6 @@
  * Components get `store` as a function, because installing a snapshot replaces the store.
  */
 import { Feed } from '../feed/index.ts';
-import { orchestratorSince } from '../peers/index.ts';
 import { asMemberId } from '../raft/index.ts';
 import { AccessRequests } from './requests/access-requests.ts';
 import type { AgentsRequests } from './agents/agents-requests.ts';
@@ -30,7 +29,6 @@ import { Contacts } from './health/contacts.ts';
 import { Health } from './health/health.ts';
 import { healthLimitsOf, type HealthLimits } from './health/limits.ts';
 import { Housekeeping } from './state/housekeeping.ts';
-import { knownOlderMemberProblem } from './members/known-versions.ts';
 import { Leadership } from './members/leadership.ts';
 import type { Loop } from './loop.ts';
 import { MemberRequests } from './requests/member-requests.ts';
@@ -161,7 +159,6 @@ export class Components {
     });
     this.eviction = new Eviction({
       sizeLimit,
-      clusterVersion: this.clusterVersion,
       commands,
       schedule: loop.schedule,
     });
@@ -398,7 +395,7 @@ export class Components {
     return new StreamRouter({
       transport: this.#parts.transport,
       peers: () => this.membership.otherMemberIds,
-      versionOf: (peer) => this.membership.versionOf(peer),
+      isLinked: (peer) => this.membership.versionOf(peer) !== undefined,
       tell: (gateway, event) => {
         this.gateways.queueEvent(gateway, event);
         this.#loop.schedule();
@@ -444,7 +441,6 @@ export class Components {
       commands: this.commands,
       reads: this.reads,
       sizeLimit: this.sizeLimit,
-      clusterVersion: this.clusterVersion,
       fileLimits: this.#options.fileLimits,
       feed: this.feed,
       store,
@@ -478,11 +474,7 @@ export class Components {
       views: this.snapshotViews,
       streams: this.streams,
       redirectReason: () => (this.health.stall?.redirects ? this.health.stall.problem : undefined),
-      leading: () => {
-        if (this.#loop.raftState().role !== 'leader') return undefined;
-        // A leader's status also says whether a member's version is too old to have an orchestrator.
-        return { olderMember: knownOlderMemberProblem({ self: self.id, membership }, orchestratorSince) };
-      },
+      leading: () => (this.#loop.raftState().role === 'leader' ? true : undefined),
       schedule: this.#loop.schedule,
       guard: this.#loop.guard,
     });

@@ -14,7 +14,7 @@ export const linkEventsOf = (
     connected: (peer, version) =>
       loop.guard(() => {
         membership.connected(peer, version);
-        founding.connected(peer, version);
+        founding.connected(peer);
         // Send the status at once, because the peer may have been restarted and has to learn cluster time before it can be elected.
         outgoing.sendStatus([peer], description.statusForPeers());
         if (peer === loop.raftState().leader) {

@@ -244,10 +244,7 @@ export interface LocalStatus {
   /** The revision of this server's state. */
   readonly revision: number;
   /** Set if this server leads. */
-  readonly leading?: {
-    /** A member that runs an older version, and what to do about it. */
-    readonly olderMember: string | undefined;
-  };
+  readonly leading?: true;
   /** Set while agents should move to another server. It completes "the server …". */
   readonly redirectReason?: string;
 }

@@ -13,7 +13,6 @@ import { countStreamedBytes } from '../../lib/garbage/index.ts';
 import { windowWithin } from '../../protocol/index.ts';
 import type { Failure, RoutedPacket, StreamOpen } from '../../protocol/index.ts';
 import { nodeOfKey } from '../../protocol/keys/index.ts';
-import { streamsSince } from '../peers/index.ts';
 import type { PeerTransport } from '../peers/index.ts';
 import { asMemberId } from '../raft/index.ts';
 import type { ConnectionId, GatewayEvent } from './port.ts';
@@ -28,8 +27,7 @@ const listenersOfferedMax = 4;
 export interface StreamRouterOptions {
   readonly transport: Pick<PeerTransport, 'sendStream' | 'closeStreams'>;
   readonly peers: () => readonly number[];
-  /** The peer's protocol version. Undefined if there is no link to the peer. */
-  readonly versionOf: (peer: number) => number | undefined;
+  readonly isLinked: (peer: number) => boolean;
   readonly tell: (gateway: number, event: GatewayEvent) => void;
   /** Greater than all stream numbers of this server's earlier processes. */
   readonly firstNumber: number;
@@ -166,11 +164,9 @@ export class StreamRouter {
     }
     // A stream belongs to an order, whose key names the node.
     const node = nodeOfKey(open.order) ?? '';
-    const { peers, versionOf } = this.#options;
+    const { peers, isLinked } = this.#options;
     // A stream that came from a peer is offered only to local connections, so it crosses at most one link.
-    const linkedPeers = isPeer(opener.party) ? [] : peers().filter((id) => versionOf(id) !== undefined);
-    const capablePeers = linkedPeers.filter((id) => (versionOf(id) ?? 0) >= streamsSince);
-    const hasOlderPeer = capablePeers.length < linkedPeers.length;
+    const linkedPeers = isPeer(opener.party) ? [] : peers().filter(isLinked);
     const window = windowWithin(open.window, windowBudgetBytes - this.#reservedBytes);
     const route: Route = {
       opener,
@@ -178,13 +174,13 @@ export class StreamRouter {
       isAccepted: false,
       // A private stream, which has its `caller`'s key, also carries data to the node, so it needs a window in each direction.
       reservedBytes: window * (open.caller === undefined ? 1 : 2),
-      refusal: hasOlderPeer ? maybeAtOlderServer(node) : notConnected(node),
+      refusal: notConnected(node),
     };
     opener.party.routes.set(opener.stream, route);
     this.#streams += 1;
     this.#reservedBytes += route.reservedBytes;
     const listeners = this.#listeners.get(node)?.slice(-listenersOfferedMax) ?? [];
-    const peerParties = capablePeers.map((id) => this.#peerParty(id));
+    const peerParties = linkedPeers.map((id) => this.#peerParty(id));
     for (const party of [...listeners, ...peerParties]) this.#offer(route, party, open, window);
     this.#refuseIfNoOfferIsLeft(route);
   }
@@ -276,10 +272,5 @@ const peerName = (peer: number): string => `peer ${peer}`;
 
 const notConnected = (node: string): Failure => ({
   code: 'UNAVAILABLE',
-  message: `the relay of ${node} is not connected, or is too old for streams`,
-});
-
-const maybeAtOlderServer = (node: string): Failure => ({
-  code: 'VERSION_NOT_SUPPORTED',
-  message: `the relay of ${node} is not connected to a server that supports streams: upgrade all servers`,
+  message: `the relay of ${node} is not connected`,
 });

@@ -18,7 +18,6 @@ import {
   wasLastAttachedTo,
 } from './connection-history.ts';
 import { changesAfter, expiredAfter, list } from './queries.ts';
-import { hasRoomForAny, limitFailure } from './commands/limit-trial.ts';
 import { dropServer } from './commands/server-commands.ts';
 import { recordSubject, startGracePeriod, logPositionOf } from './commands/session-commands.ts';
 import { rememberedAnswer, type SessionWrite } from './commands/session-writes.ts';
@@ -47,7 +46,6 @@ import type {
   StateRecords,
   StateWrite,
   StoreOptions,
-  WriteLimits,
 } from './types.ts';
 
 const sessionsPerPrincipalMaxDefault = 4096;
@@ -428,16 +426,6 @@ export class Store {
   /** What a retry of the write would get. Undefined if its session remembers no answer for its number. */
   rememberedAnswer(write: SessionWrite): Answer | undefined {
     return rememberedAnswer(this.#tables, write);
-  }
-
-  /** Whether the limits allow any writes of the principal that add at most this much. */
-  hasRoomForAny(principal: string, limits: WriteLimits, growthBytesMax: number): boolean {
-    return hasRoomForAny(this.#tables.futures.usage, principal, limits, growthBytesMax);
-  }
-
-  /** Why the limits would refuse the write now. */
-  limitFailure(write: SessionWrite, limits: WriteLimits, nowMs: number): Failure | undefined {
-    return limitFailure(this.#tables, write, limits, nowMs);
   }
 
   /** Whether the session is attached to this connection, which is identified by its server, that server's process, and its number there. */

@@ -1,17 +1,9 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { workKinds, writeTaskAnswer } from '../../../src/orchestration/plans/index.ts';
 import type { OrderResult, WorkKind } from '../../../src/orchestration/plans/index.ts';
 import type { CommandClient } from '../../../src/cli/index.ts';
-import {
-  future,
-  nowMs,
-  runCommand,
-  temporaryDirectory,
-  type Outcome,
-  type RunOptions,
-} from '../support/command.ts';
+import { nowMs, runCommand, temporaryDirectory, type Outcome, type RunOptions } from '../support/command.ts';
 import { nodeRecordOf, FakeCluster } from './support.ts';
 
 const release = `
@@ -199,25 +191,6 @@ describe('the plan patch', () => {
     expect(all).not.toHaveProperty('reboot');
     expect(all).not.toHaveProperty('turn');
     expect(await steps([], ['task'])).toMatch(/^patch.yaml:\d+: .*add reboot to orders.take/);
-  });
-
-  test('names the version of the task that older relays have, and says so', async () => {
-    const nodeRecord = nodeRecordOf({ takes, knows: workKinds });
-    const cluster = new FakeCluster({ db1: { ...nodeRecord, runsOwnPatch: true }, web1: nodeRecord });
-    const sums = { 'futurestore/tasks/patch.sh': 'a'.repeat(64) };
-    const metadata = JSON.stringify({ parameters: { updates: { type: 'String' } } });
-    const value = writeTaskAnswer({ task: { files: ['patch.json', 'patch.sh'], metadata, sums } });
-    const client = {
-      ...cluster.client,
-      await: () => Promise.resolve({ futures: [future('answer', { value })] }),
-    };
-    const check = (...words: readonly string[]): Promise<Outcome> =>
-      plan(cluster, ['check', 'patch', '--json', ...words], { client });
-    const { stdout, stderr } = await check('nodes=*');
-    expect(stderr).toMatch(/^warning: some nodes have older relays.*\n$/);
-    expect(JSON.parse(stdout)).toMatchObject({ steps: [{ work: { sums } }] });
-    expect((await check('nodes=*', 'old_libraries=restart')).stderr).toContain('no parameter');
-    expect((await check('nodes=db1', 'old_libraries=restart')).stderr).toBe('');
   });
 
   test('takes the turn of the cluster if it has one', async () => {

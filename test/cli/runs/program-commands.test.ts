@@ -201,8 +201,12 @@ describe('task', () => {
   test('run --json says so if a node does not send its large result', async () => {
     const partial = { ...printed('x\n'), data: { a: 1 }, isDataPartial: true, isResultOnNode: true } as const;
     const cluster = new FakeCluster({ web1: willing }, () => partial);
+    const client = {
+      ...cluster.client,
+      openStream: () => Promise.reject(Object.assign(new Error('offline'), { code: 'TIMED_OUT' })),
+    };
     const line = ['task', 'run', 'package', 'action=status', '--nodes', 'web1', '--json'];
-    const { stdout, stderr } = await runCommand(line, { ...inModules(), client: cluster.client });
+    const { stdout, stderr } = await runCommand(line, { ...inModules(), client });
     expect(stdout).toContain('"valueProblem":"the node did not send its result');
     expect(stdout).not.toContain('"value":');
     expect(stderr).toContain("a task's result is missing on web1");
@@ -276,15 +280,18 @@ test.each([
 test('--run-as and --env-var are in the order, and nothing starts if a relay is too old for them', async () => {
   const works: unknown[] = [];
   const newer = nodeRecordOf({ takes, knows: [...takes, 'run_as', 'env_vars'] });
-  const cluster = new FakeCluster({ web1: newer, web2: web }, (_, { work }) => {
-    works.push(work);
-    return printed('');
-  });
+  const cluster = new FakeCluster(
+    { web1: newer, web2: nodeRecordOf({ takes, version: '0.4.2900' }) },
+    (_, { work }) => {
+      works.push(work);
+      return printed('');
+    },
+  );
   const run = (nodes: string) =>
     runCommand(['command', 'run', 'id', '--nodes', nodes, '--run-as', 'app', '--env-var', 'A=b=c'], {
       client: cluster.client,
     });
-  expect((await run('web*')).stderr).toContain('the relay on web2 is too old for run_as');
+  expect((await run('web*')).stderr).toContain('the relay on web2 is from before 0.5');
   expect((await run('web1')).code).toBe(0);
   expect(works).toEqual([{ kind: 'command', command: 'id', runAs: 'app', envVars: { A: 'b=c' } }]);
 });

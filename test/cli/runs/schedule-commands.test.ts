@@ -80,51 +80,6 @@ describe('schedule add', () => {
     expect(Object.keys(kept?.files ?? {})).toEqual(['release', 'rollback']);
   });
 
-  test('names the keywords that an older leader lacks, so that it leaves the schedule to a newer one', async () => {
-    const cluster = new FakeCluster(nodes);
-    file('paced.yaml', 'lockstep: true\nsteps: [{ name: undo, plan: rollback, always: true }]');
-    await schedule(cluster, nightly);
-    await schedule(cluster, ['add', 'paced', './paced.yaml', '--every', '0 3 * * *']);
-    expect([stored(cluster)?.requires, stored(cluster, 'paced')?.requires]).toEqual([
-      undefined,
-      ['lockstep', 'always'],
-    ]);
-  });
-
-  test.each([
-    ['25%', [], true],
-    ['$share', [], true],
-    ['$share', ['share=2'], false],
-    ['$count', [], false],
-    ['$count', ['count=50%'], true],
-  ])(
-    'with concurrency %s and %j in a sub-plan, it needs a newer leader: %s',
-    async (limit, given, isNewer) => {
-      const cluster = new FakeCluster(nodes);
-      const type = "type: 'Variant[Integer, Pattern[/%$/]]'";
-      file(
-        'batched.yaml',
-        `parameters: { batch: { ${type} } }\nsteps: [{ name: a, apply: a, targets: '*', concurrency: $batch, max_failures: 10% }]`,
-      );
-      file(
-        'shares.yaml',
-        `parameters: { share: { ${type}, default: 25% }, count: { ${type}, default: 2 } }\nsteps: [{ name: a, plan: batched, parameters: { batch: ${limit} } }]`,
-      );
-      const { code } = await schedule(cluster, [
-        'add',
-        'shares',
-        './shares.yaml',
-        ...given,
-        '--every',
-        '0 3 * * *',
-      ]);
-      expect([code, stored(cluster, 'shares')?.requires]).toEqual([
-        0,
-        isNewer ? ['concurrency in percent'] : undefined,
-      ]);
-    },
-  );
-
   test('does not replace a schedule by mistake', async () => {
     const cluster = new FakeCluster(nodes);
     await schedule(cluster, nightly);

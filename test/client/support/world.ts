@@ -145,6 +145,7 @@ export const welcome: Welcome = {
     operationsPerWriteMax: 256,
   },
   endpoints: [],
+  level: 15,
 };
 
 export class Server {

@@ -493,15 +493,6 @@ describe('a schedule of a published plan', () => {
       addSchedule(eve, { ...request, begins, ...more }, await cluster.act(clusterTime(eve))),
     );
   };
-  test('names the keywords that an older leader lacks, so that it waits for a newer one', async () => {
-    await begin();
-    await publish({ ...texts, deploy: `lockstep: true${deploy}` });
-    await add();
-    const admin = cluster.as('admin');
-    const { futures } = await cluster.act(admin.client.list('schedules/*', { values: true }));
-    expect(Buffer.from(futures[0]?.value ?? []).toString()).toContain('"requires":["lockstep"]');
-  });
-
   const status = async () => {
     const admin = cluster.as('admin');
     return (await cluster.act(listSchedules(admin, await cluster.act(clusterTime(admin)))))[0];

@@ -18,7 +18,7 @@ test('real relays carry out plans under faults and across a restore, and a seed 
     const { failure, statistics } = await run(plan, { sink: (line) => void lines.push(line) });
     expect(failure).toBeUndefined();
     expect(statistics.faults['restore from a snapshot']).toBe(1);
-    for (const done of ['run of a plan', 'work on a node', 'part of output watched', 'promise kept'])
+    for (const done of ['run of a plan', 'work on a node', 'part of output streamed', 'promise kept'])
       expect(statistics.operations[done], done).toBeGreaterThan(0);
   }
   expect(traces[0].join('\n') === traces[1].join('\n')).toBe(true);

@@ -1,4 +1,4 @@
-/** A user who follows the output of some orders. It must be what the node has printed. Some watch as older commands do, without streams. */
+/** A user who follows the output of some orders. It must be what the node has printed. */
 import { OutputReader } from '../../../src/orchestration/outputs/index.ts';
 import type { OutputClient } from '../../../src/orchestration/outputs/index.ts';
 import { hold, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
@@ -13,7 +13,6 @@ export class Watcher {
   readonly #world: ProgramWorld;
   readonly #random: Random;
   readonly #program: Program;
-  #count = 0;
 
   constructor(world: ProgramWorld) {
     this.#world = world;
@@ -23,11 +22,6 @@ export class Watcher {
 
   started(work: Work): void {
     const { client } = this.#program;
-    const withoutStreams: OutputClient = {
-      batch: (operations, limits) => client.batch(operations, limits),
-      await: (alternatives, limits) => client.await(alternatives, limits),
-    };
-    if (this.#random.chance(0.3)) hold(this.#world, check, this.#follow(work, withoutStreams, 'watched'));
     if (this.#random.chance(0.3)) hold(this.#world, check, this.#follow(work, client, 'streamed'));
   }
 
@@ -35,8 +29,7 @@ export class Watcher {
     const { time, operations, fail } = this.#world;
     const { life } = this.#program;
     const [order = ''] = work.orders;
-    this.#count += 1;
-    const cursor = new OutputReader(client, answerWithinMs, `viewer${this.#count}`).open({ order });
+    const cursor = new OutputReader(client, answerWithinMs).open({ order });
     let text = '';
     for (let parts = 0; parts < partsMax; parts += 1) {
       const part = await surely(time, life, () => cursor.next());

@@ -1,6 +1,5 @@
 /** Draws a run of the liveness mode: a short random phase with the default timing, and the faults that follow it. */
 import type { Fault, FaultKind, Plan } from '../plan.ts';
-import { logDecidesSince } from '../../../src/store/peers/index.ts';
 import { Random, weighted } from '../random.ts';
 import { drawBare } from '../scenario.ts';
 import { hoardingLimitBytes, returning } from './loads.ts';
@@ -154,7 +153,6 @@ export const drawLivenessPlan = (seed: number): Plan => {
       wallOffsetMs: server.wallOffsetMs % 100,
       ...(isHoarding && { storeBytesMax: (1 + at) * hoardingLimitBytes }),
     })),
-    ...(isHoarding && drawn.seed % 2 === 1 && { peerVersion: logDecidesSince - 1 }),
     valueBytesMax: 100,
     agents: drawn.agents.slice(0, 3).map((agent) => ({ ...agent, thinkMs: 1000 })),
     faults: [

@@ -77,14 +77,6 @@ describe('the author of a plan run', () => {
   test('is kept on all servers', async () => {
     expect(await authorsAfterWrite(await ServerCluster.start({ servers: 3 }))).toEqual(['ann', 'ann', 'ann']);
   });
-
-  test('is not kept while a server is too old for it', async () => {
-    const cluster = new ServerCluster({ servers: 3 });
-    cluster.network.versions.set(3, 8);
-    for (const id of cluster.ids) await cluster.start(id);
-    await cluster.newLeader();
-    expect(await authorsAfterWrite(cluster)).toEqual([undefined, undefined, undefined]);
-  });
 });
 
 describe('new policies', () => {
@@ -97,16 +89,6 @@ describe('new policies', () => {
     const asked = agent.send({ kind: 'acl_apply', by: root, document, ...more });
     await cluster.time.run(25_000);
     return agent.answer(asked);
-  };
-  const withOldServer = async (): Promise<ServerCluster> => {
-    const cluster = new ServerCluster({
-      servers: 3,
-      tryPolicies: (id, done) => (id === 3 ? undefined : done(undefined)),
-    });
-    cluster.network.versions.set(3, 8);
-    for (const id of cluster.ids) await cluster.start(id);
-    await cluster.newLeader();
-    return cluster;
   };
 
   test.each([1, 3])('are refused if server %d cannot use them', async (without) => {
@@ -147,30 +129,10 @@ describe('new policies', () => {
     expect(await cluster.answer(agent, asked)).toMatchObject({ failure: { code: 'ACCESS_REFUSED' } });
   });
 
-  test('are applied while a server is down, or too old to be asked', async () => {
+  test('are applied while a server is down', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     cluster.crash(3);
     expect(await ask(cluster)).toMatchObject({ kind: 'access_changed' });
-    expect(await ask(await withOldServer())).toMatchObject({ kind: 'access_changed' });
-  });
-
-  test.each([
-    [{ start: 'deploy' }, 10],
-    [{ allow: ['get'], on: '**', sensitive: false }, 11],
-  ])('with the rule %j wait until all servers know it', async (rule, since) => {
-    const plain = documentOf('**');
-    const extended = { ...plain, policies: { ...plain.policies, added: [rule] } };
-    const answerOf = async (version: number): Promise<AnswerBody> => {
-      const cluster = new ServerCluster({ servers: 3 });
-      cluster.network.versions.set(3, version);
-      for (const id of cluster.ids) await cluster.start(id);
-      await cluster.newLeader();
-      const agent = cluster.agent(1);
-      const bytes = Buffer.from(canonicalJson(extended));
-      return cluster.answer(agent, agent.send({ kind: 'acl_apply', by: root, document: bytes }));
-    };
-    expect(await answerOf(since - 1)).toMatchObject({ failure: { code: 'ACCESS_REFUSED' } });
-    expect(await answerOf(since)).toMatchObject({ kind: 'access_changed' });
   });
 
   test.each([
@@ -190,15 +152,12 @@ describe('new policies', () => {
     expect(JSON.stringify(answer).includes('upgrade all servers first')).toBe(kind === 'failed');
   });
 
-  test("from a server's own shell need no permission, but need all servers to know that", async () => {
+  test("from a server's own shell need no permission", async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     await apply(cluster, 1, { ...documentOf('**'), bindings: [] });
     expect(await ask(cluster)).toMatchObject({ failure: { code: 'PERMISSION_DENIED' } });
     expect(await ask(cluster, { byServer: true })).toMatchObject({ kind: 'access_changed' });
     expect(cluster.status(3).policies).toEqual(documentOf('**'));
-    expect(await ask(await withOldServer(), { byServer: true })).toMatchObject({
-      failure: { message: expect.stringContaining('upgrade all servers first') as string },
-    });
   });
 });
 

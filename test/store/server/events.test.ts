@@ -10,12 +10,11 @@ import {
   type RunEvent,
 } from '../../../src/protocol/events/index.ts';
 import type { Operation } from '../../../src/protocol/index.ts';
-import { canonicalJson, compilePolicies, type PolicyDocument } from '../../../src/protocol/scopes/index.ts';
+import { compilePolicies } from '../../../src/protocol/scopes/index.ts';
 import { refusalOf } from '../../../src/store/gateway/access/authorise.ts';
 import { Store } from '../../../src/store/state/index.ts';
 import { openPolicies } from '../../orchestration/orchestrator/support/plan-cluster.ts';
 import { alice, bob, ClusterOfOne, recordsOf, op, pattern } from '../state/support/cluster-of-one.ts';
-import { ServerCluster } from './support/server-cluster.ts';
 
 const run = 'plans/release/runs/r1';
 const gate = `${run}/approvals/gate`;
@@ -236,55 +235,5 @@ describe('a reader', () => {
       [`2-${cluster.store.revision}-2`],
       true,
     ]);
-  });
-});
-
-describe('with an older server', () => {
-  const begin = async (version?: number): Promise<ServerCluster> => {
-    const servers = new ServerCluster({ servers: 3 });
-    if (version !== undefined) servers.network.versions.set(3, version);
-    for (const id of servers.ids) await servers.start(id);
-    await servers.newLeader();
-    await servers.time.run(500);
-    return servers;
-  };
-  const hasEvent = async (servers: ServerCluster): Promise<boolean> => {
-    const agent = servers.agent(1);
-    await servers.answer(agent, agent.open());
-    await servers.answer(agent, agent.write([start()]));
-    const got = await servers.answer(agent, agent.send({ kind: 'get', key: eventKey(1), stale: false }));
-    return got.kind === 'got' && got.future !== undefined;
-  };
-
-  test('no events are recorded, but a server that is down does not stop them', async () => {
-    expect(await hasEvent(await begin(9))).toBe(false);
-    const servers = await begin();
-    servers.crash(3);
-    await servers.newLeader();
-    expect(await hasEvent(servers)).toBe(true);
-    await servers.start(3);
-    await servers.converged();
-  });
-
-  const jwt = { issuer: 'idp', audience: 'fs', algorithms: ['ES256'], keys: '{}', identity: 'email' };
-  test.each<PolicyDocument['realms'][string]>([
-    { jwt, vars: { groups: 'list:groups' } },
-    { jwt: { ...jwt, names: { a: 'b' } } },
-    { jwt: { ...jwt, other_names: 'refuse' } },
-    { jwt: { ...jwt, require_verified_email: true } },
-  ])('policies that it would judge differently are refused: %#', async (sso) => {
-    const document = Buffer.from(canonicalJson({ ...openPolicies, realms: { ...openPolicies.realms, sso } }));
-    const apply = async (servers: ServerCluster, more = {}): Promise<string> => {
-      const agent = servers.agent(1);
-      const answer = await servers.answer(
-        agent,
-        agent.send({ kind: 'acl_apply', by: agent.subject, document, ...more }),
-      );
-      return answer.kind === 'failed' ? answer.failure.message : answer.kind;
-    };
-    const mixed = await begin(9);
-    expect(await apply(mixed)).toContain('upgrade all servers first');
-    expect(await apply(mixed, { byServer: true })).toContain('upgrade all servers first');
-    expect(await apply(await begin())).toBe('access_changed');
   });
 });

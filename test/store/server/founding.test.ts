@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { batchForVersion } from '../../../src/store/peers/batch-for-version.ts';
 import { asMemberId } from '../../../src/store/raft/index.ts';
 import {
   describeMember,
@@ -214,67 +213,6 @@ describe('with a CA that also signs clients', () => {
     await cluster.time.run(5000);
     expect(cluster.status(3).leader).toBeOneOf([1, 2]);
     await expectVoters(cluster, [1, 2, 3, 4]);
-  });
-});
-
-describe('with a leader that is too old to name the founders', () => {
-  const oldVersion = 11;
-
-  /** Only the first `entriesMax` entries of the log reach the receiver. */
-  const sendAsOld = (cluster: ServerCluster, from: number, to: number, entriesMax = Infinity): void => {
-    cluster.network.versions.set(from, oldVersion);
-    cluster.network.lose(from, to, (original) => {
-      const batch = batchForVersion(original, oldVersion);
-      const raft = batch.raft.map((message) =>
-        message.kind === 'append_request'
-          ? { ...message, entries: message.entries.filter(({ index }) => index <= entriesMax) }
-          : message,
-      );
-      cluster.time.after(1, () => cluster.network.inject(from, to, { ...batch, raft }));
-      return true;
-    });
-  };
-
-  const addedToOld = async (entriesMax?: number): Promise<ServerCluster> => {
-    const cluster = await trial();
-    for (const id of [2, 3]) {
-      sendAsOld(cluster, 1, id, entriesMax);
-      await cluster.start(id, told);
-    }
-    await cluster.time.run(10_000);
-    expect(warningsOf(cluster, 2)).toMatch(/older version: upgrade .* --join/);
-    for (const id of [2, 3]) await cluster.add(1, id);
-    await cluster.time.run(2000);
-    return cluster;
-  };
-
-  test('added servers do not take their list for the founders', async () => {
-    const cluster = await addedToOld();
-    expect(cluster.fatal).toEqual([]);
-    expect(configurationOf(cluster, 2)).toMatchObject({ voters: [1], learners: [2, 3] });
-  });
-
-  test('added servers with only the start of the log elect no leader, not even after a restart', async () => {
-    const cluster = await addedToOld(1);
-    cluster.crash(1);
-    await cluster.time.run(30_000);
-    expect(cluster.leads).toBeUndefined();
-    for (const id of [2, 3]) await cluster.stop(id);
-    for (const id of [2, 3]) await cluster.start(id, told);
-    await cluster.time.run(30_000);
-    expect([cluster.leads, cluster.fatal]).toEqual([undefined, []]);
-  });
-
-  test('a founder that starts late can vote', async () => {
-    const cluster = new ServerCluster({ servers: 3 });
-    for (const id of [1, 2]) await cluster.start(id, told);
-    const leader = await cluster.newLeader();
-    await write(cluster, leader, 'first');
-    for (const id of [1, 2]) sendAsOld(cluster, id, 3);
-    await cluster.start(3, told);
-    await expectVoters(cluster, three);
-    cluster.crash(leader);
-    await cluster.time.until('there is a new leader', () => cluster.leads !== undefined);
   });
 });
 

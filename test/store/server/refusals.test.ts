@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { deleteOperation, resolveOperation } from '../../../src/client/index.ts';
 import type { AnswerBody, Failure, Operation } from '../../../src/protocol/index.ts';
 import { compilePolicies } from '../../../src/protocol/scopes/index.ts';
-import { logDecidesSince } from '../../../src/store/peers/index.ts';
 import { decodeCommand, type Command } from '../../../src/store/state/index.ts';
 import { ServerCluster, type Agent, type ServerClusterOptions } from './support/server-cluster.ts';
 
@@ -142,43 +141,5 @@ describe('a write that would expose a secret', () => {
     const suspect = web.send({ ...write, sequence: 3, operations: [put('k', 'new')], timeoutMs: 1 });
     const later = web.write([put('b', 'x')], 4);
     expect([await outcome(web, suspect), await outcome(web, later)]).toEqual(['TIMED_OUT', 'ok']);
-  });
-});
-
-// Promise: mixed-versions
-describe('older servers', () => {
-  const isReadable = (command: Command): boolean =>
-    command.kind !== 'evict' &&
-    (command.kind !== 'write' || (command.limits ?? command.refusal) === undefined);
-
-  test('can read all that a cluster logs while it is far from its limits', async () => {
-    const { web, outcome, forwarded } = await start({ storeBytesMax: () => 64 * 2 ** 20 });
-    expect(await outcome(web, web.write([put('k', old)]))).toBe('ok');
-    expect(forwarded.every(isReadable)).toBe(true);
-  });
-
-  test('get no command that they cannot read, also while they are down, until they are upgraded', async () => {
-    const { cluster, third, web, outcome, forwarded } = await start({
-      storeBytesMax: () => 1_000_000,
-    });
-    const restartWith = async (version: number): Promise<void> => {
-      await cluster.stop(third);
-      cluster.network.versions.set(third, version);
-      await cluster.start(third);
-      await cluster.time.run(2000);
-      await cluster.stop(third);
-      await cluster.time.run(100);
-    };
-    await restartWith(logDecidesSince - 1);
-    expect(await outcome(web, web.write([put('k', old, true)], 1))).toBe('ok');
-    expect(await outcome(web, web.write([put('k', 'plain')], 2))).toBe('INVALID_ARGUMENT');
-    expect(await outcome(web, sendDenied(web, put('j', 'x'), 3))).toBe(denial.code);
-    expect(await outcome(web, web.write([put('more', old)], 4))).toBe('QUOTA_EXCEEDED');
-    expect(forwarded.every(isReadable)).toBe(true);
-
-    await cluster.start(third);
-    await restartWith(logDecidesSince);
-    expect(await outcome(web, web.write([put('more', old)], 5))).toBe('QUOTA_EXCEEDED');
-    expect(forwarded.at(-1)).toMatchObject({ sequence: 5, limits: { storeBytes: 1_000_000 } });
   });
 });

@@ -23,7 +23,7 @@ const routerWith = (...versions: readonly (number | undefined)[]) => {
       closeStreams: () => undefined,
     },
     peers: () => versions.map((_, at) => at + 2),
-    versionOf: (peer) => versions[peer - 2],
+    isLinked: (peer) => versions[peer - 2] !== undefined,
     tell: (_, event) =>
       event.kind === 'stream' && toClients.push({ ...event.packet, connection: event.connection }),
     firstNumber: 0,
@@ -31,17 +31,17 @@ const routerWith = (...versions: readonly (number | undefined)[]) => {
   return { router, toPeers, toClients };
 };
 
-test.each([
-  ['is too old', 9, 'VERSION_NOT_SUPPORTED'],
-  ['is down', undefined, 'UNAVAILABLE'],
-])('a peer that %s is not asked for a node, and the opener learns why none was found', (_, version, code) => {
-  const { router, toPeers, toClients } = routerWith(10, version);
-  router.fromConnection(0, 7, open(1));
-  expect(toPeers).toMatchObject([{ kind: 'open', peer: 2, stream: 1 }]);
-  router.fromPeer(2, { kind: 'close', stream: 2, failure: { code: 'UNAVAILABLE', message: '' } });
-  expect(toClients).toMatchObject([{ kind: 'close', connection: 7, stream: 1, failure: { code } }]);
-  expect(router.streams).toBe(0);
-});
+test.each([['is down', undefined, 'UNAVAILABLE']])(
+  'a peer that %s is not asked for a node, and the opener learns why none was found',
+  (_, version, code) => {
+    const { router, toPeers, toClients } = routerWith(10, version);
+    router.fromConnection(0, 7, open(1));
+    expect(toPeers).toMatchObject([{ kind: 'open', peer: 2, stream: 1 }]);
+    router.fromPeer(2, { kind: 'close', stream: 2, failure: { code: 'UNAVAILABLE', message: '' } });
+    expect(toClients).toMatchObject([{ kind: 'close', connection: 7, stream: 1, failure: { code } }]);
+    expect(router.streams).toBe(0);
+  },
+);
 
 // Promise: streams-are-bounded
 test('a server shrinks the windows of many streams, and refuses more than 4096', () => {

@@ -1,17 +1,6 @@
 import { expect, test } from 'vitest';
 import { resolveOperation, touchOperation } from '../../../src/client/index.ts';
-import { revisedWritesSince } from '../../../src/store/peers/index.ts';
-import { decodeCommand, type Command } from '../../../src/store/state/index.ts';
 import { ServerCluster } from './support/server-cluster.ts';
-
-const recordForwarded = (cluster: ServerCluster, follower: number, leader: number): Command[] => {
-  const forwarded: Command[] = [];
-  cluster.network.lose(follower, leader, ({ forward }) => {
-    forwarded.push(...forward.map(decodeCommand));
-    return false;
-  });
-  return forwarded;
-};
 
 /** Writes a value with a TTL, and then again without one. Returns the key on each running server after that TTL. */
 const writtenTwice = async (
@@ -85,27 +74,4 @@ test("the TTL also ends if the writer's server has not applied it yet", async ()
   expect(cluster.ids.map(stored)).toMatchObject(
     cluster.ids.map(() => ({ state: 'resolved', generation: 1 })),
   );
-});
-
-// Promise: mixed-versions
-test('an older member, even one that is down, gets no such write, so all servers keep the TTL', async () => {
-  const cluster = await ServerCluster.start({ servers: 3 });
-  const [leader = 0, follower = 0, third = 0] = [cluster.leader, ...cluster.followers];
-  const forwarded = recordForwarded(cluster, follower, leader);
-  const restartWith = async (version: number): Promise<void> => {
-    await cluster.stop(third);
-    cluster.network.versions.set(third, version);
-    await cluster.start(third);
-    await cluster.time.run(2000);
-  };
-  const [expired, resolved] = [{ state: 'expired' }, { state: 'resolved' }];
-  await restartWith(revisedWritesSince - 1);
-  expect(await writtenTwice(cluster, 'up', true)).toMatchObject([expired, expired, expired]);
-  await cluster.stop(third);
-  expect(await writtenTwice(cluster, 'down', true, [leader, follower])).toMatchObject([expired, expired]);
-  expect(forwarded.filter(({ kind }) => kind === 'write')).toHaveLength(4);
-  expect(forwarded.filter((command) => 'isRevised' in command)).toEqual([]);
-  await cluster.start(third);
-  await restartWith(revisedWritesSince);
-  expect(await writtenTwice(cluster, 'upgraded', true)).toMatchObject([resolved, resolved, resolved]);
 });

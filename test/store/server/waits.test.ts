@@ -90,21 +90,17 @@ describe('the question who waits', () => {
 
   test('names the servers that cannot say, with the reason', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
-    const [gone, old] = cluster.ids.filter((id) => id !== cluster.leader) as [number, number];
+    const [gone] = cluster.ids.filter((id) => id !== cluster.leader) as [number, number];
     const asker = cluster.agent(cluster.leader ?? 0);
     awaits(asker, ['nodes/db1/out/port']);
-    cluster.network.versions.set(old, 7);
-    cluster.network.cut(cluster.leader ?? 0, old);
-    cluster.network.heal();
     await cluster.time.run(1000);
     cluster.crash(gone);
     await cluster.time.run(100);
     const page = await pageOf(cluster, asker);
     expect(page.awaits.map(keysOf)).toEqual(['nodes/db1/out/port']);
     const reasons = new Map(page.silent.map(({ name, reason }) => [name, reason]));
-    expect(reasons.get(`server-${old}`)).toMatch(/upgrade it/);
     expect(reasons.get(`server-${gone}`)).toMatch(/unreachable/);
-    expect(reasons.size).toBe(2);
+    expect(reasons.size).toBe(1);
   });
 
   test('does not wait for a server that is silent', async () => {

@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../src/protocol/index.ts';
 import { canonicalJson, compilePolicies, type PolicyDocument } from '../../../src/protocol/scopes/index.ts';
-import { logDecidesSince } from '../../../src/store/peers/index.ts';
 import { resolveOperation, ServerCluster, type Agent } from './support/server-cluster.ts';
 
 const limit = 4 * 2 ** 20;
@@ -35,13 +34,8 @@ const outcomes = async (
   return results;
 };
 
-const clusters = [
-  { peers: 'current', peerVersion: logDecidesSince },
-  { peers: 'older', peerVersion: logDecidesSince - 1 },
-];
-
-const start = async (peerVersion: number, storeBytesMax: (id: number) => number = () => limit) => {
-  const cluster = await ServerCluster.start({ servers: 3, peerVersion, storeBytesMax });
+const start = async (storeBytesMax: (id: number) => number = () => limit) => {
+  const cluster = await ServerCluster.start({ servers: 3, storeBytesMax });
   await cluster.time.run(2000);
   const [at = 0] = cluster.followers;
   const [web, db] = [await cluster.node(at, 'web1'), await cluster.node(at, 'db1')];
@@ -49,9 +43,9 @@ const start = async (peerVersion: number, storeBytesMax: (id: number) => number 
 };
 
 // Promise: bounded-store
-describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) => {
+describe('the size limit', () => {
   test('stops one principal at 80 %, and then the next largest, while small ones are served', async () => {
-    const { cluster, at, web, db, fullness } = await start(peerVersion);
+    const { cluster, at, web, db, fullness } = await start();
     expect(await outcomes(cluster, web, ...values('web', 100))).toContain(refused);
     expect(fullness()).toBeGreaterThan(0.78);
     expect(fullness()).toBeLessThan(0.81);
@@ -68,7 +62,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
   });
 
   test('leaves room for others if a principal floods all servers at once', async () => {
-    const { cluster, db, fullness } = await start(peerVersion);
+    const { cluster, db, fullness } = await start();
     const programs: Agent[] = [];
     for (const id of cluster.ids) programs.push(await cluster.node(id, 'web1'));
     for (const agent of programs)
@@ -79,7 +73,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
   });
 
   test('holds if many principals write to all servers at once', async () => {
-    const { cluster, fullness } = await start(peerVersion);
+    const { cluster, fullness } = await start();
     const nodes: Agent[] = [];
     for (let number = 0; number < 150; number += 1)
       nodes.push(await cluster.node(1 + (number % 3), `n${number}`));
@@ -90,7 +84,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
   });
 
   test('lets only one of the writes in flight use the room that each would free', async () => {
-    const { cluster, web, fullness } = await start(peerVersion);
+    const { cluster, web, fullness } = await start();
     await outcomes(cluster, web, ...values('web', 100));
     for (const value of values('more', 50, 49_000)) web.write([put('web/0', 1), value]);
     await cluster.time.run(2000);
@@ -98,7 +92,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
   });
 
   test('counts keys without values, and values of declared futures', async () => {
-    const { cluster, web, fullness } = await start(peerVersion);
+    const { cluster, web, fullness } = await start();
     for (let batch = 0; batch < 20; batch += 1)
       web.write(Array.from({ length: 256 }, (_, index) => declare(`web/${batch}/${index}`)));
     await cluster.time.run(500);
@@ -110,7 +104,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
   });
 
   test('holds while a member is down, also on a server that has restarted since', async () => {
-    const { cluster, at, fullness } = await start(peerVersion);
+    const { cluster, at, fullness } = await start();
     cluster.crash(cluster.followers[1] ?? 0);
     await cluster.stop(at);
     await cluster.start(at);
@@ -119,7 +113,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
   });
 
   test('lets the node that it refuses take orders, and nothing more', async () => {
-    const { cluster, web, db } = await start(peerVersion);
+    const { cluster, web, db } = await start();
     await outcomes(cluster, web, ...values('web', 100), ...values('small', 200, 1));
     await outcomes(
       cluster,
@@ -143,12 +137,12 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
     expect(
       await cluster.answer(web, web.write([put('nodes/web1/relay', 1), put('more', 50_000)])),
     ).toMatchObject({
-      failure: { code: refused, ...(peerVersion === logDecidesSince && { operation: 1 }) },
+      failure: { code: refused, operation: 1 },
     });
   });
 
   test('warns before it refuses, names the largest holders, and stops warning', async () => {
-    const { cluster, at, web, db } = await start(peerVersion);
+    const { cluster, at, web, db } = await start();
     await outcomes(cluster, db, put('db', 1000));
     expect(await outcomes(cluster, web, ...values('web', 59))).not.toContain(refused);
     await cluster.time.run(2000);
@@ -161,7 +155,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
   });
 
   test('is the lowest of all servers', async () => {
-    const { cluster, fullness } = await start(peerVersion, (id) => id * limit);
+    const { cluster, fullness } = await start((id) => id * limit);
     expect(await outcomes(cluster, await cluster.node(3, 'web1'), ...values('web', 100))).toContain(refused);
     await cluster.converged();
     expect(fullness()).toBeLessThan(0.81);
@@ -169,7 +163,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
 
   test('lets a larger store open, be read, be overwritten and shrink', async () => {
     let bytesMax = 10 * limit;
-    const { cluster, at, web: before, fullness } = await start(peerVersion, () => bytesMax);
+    const { cluster, at, web: before, fullness } = await start(() => bytesMax);
     await outcomes(cluster, before, ...values('web', 5, 1_000_000), declare('web/pending'));
     const fullnessBefore = fullness();
     bytesMax = limit;
@@ -197,7 +191,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
 
   // Promise: idempotent-retries
   test('does not refuse the retry of a committed write, even on a server that is behind', async () => {
-    const { cluster, at, web } = await start(peerVersion);
+    const { cluster, at, web } = await start();
     const leader = cluster.leader ?? 0;
     await outcomes(cluster, web, ...values('web', 100));
     let isBehind = true;
@@ -216,7 +210,7 @@ describe.each(clusters)('the size limit with $peers peers', ({ peerVersion }) =>
 // Promise: bounded-store
 describe('the size limit once all servers are upgraded', () => {
   test("counts a value for its writer, also in another principal's future", async () => {
-    const { cluster, web, db, fullness } = await start(logDecidesSince);
+    const { cluster, web, db, fullness } = await start();
     const jobs = values('jobs', 200);
     await cluster.answer(db, db.write(jobs.map(({ key }) => declare(key))));
     expect(await outcomes(cluster, web, ...jobs)).toContain(refused);
@@ -224,7 +218,7 @@ describe('the size limit once all servers are upgraded', () => {
   });
 
   test('is not reached by expired keys, of which a node record stays', async () => {
-    const { cluster, web } = await start(logDecidesSince, () => limit / 4);
+    const { cluster, web } = await start(() => limit / 4);
     const brief = (key: string): Operation => resolveOperation(key, 'done', { ttlMs: 500 });
     const stateOf = async (key: string) => {
       const answer = await cluster.answer(web, web.send({ kind: 'get', key, stale: false }));
@@ -250,18 +244,18 @@ const policiesWith = (quotas: object): PolicyDocument => ({
   bindings: [{ realm: 'agents', policies: ['all'] }],
 });
 
-const startWithQuotas = async (peerVersion: number, quotas: object) => {
+const startWithQuotas = async (quotas: object) => {
   const policies = compilePolicies(policiesWith(quotas));
   const cluster = await ServerCluster.start({
     servers: 3,
-    peerVersion,
+
     fileLimits: (principal) => policies.scopeFor(principal).limits,
   });
   return { cluster, web: await cluster.node(1, 'web1') };
 };
 
 // Promise: quotas
-describe.each(clusters)('quotas in the policy file with $peers peers', ({ peerVersion }) => {
+describe('quotas in the policy file', () => {
   test.each([
     [{ keys: 2 }, [put('a', 1), put('a', 2), put('b', 1), put('c', 1), remove('a'), put('c', 1)]],
     [
@@ -270,24 +264,24 @@ describe.each(clusters)('quotas in the policy file with $peers peers', ({ peerVe
     ],
     [{ pending: 2 }, [declare('a'), declare('a'), declare('b'), declare('c'), put('a', 1), declare('c')]],
   ])('%j counts writes that are still in flight', async (quotas, operations) => {
-    const { cluster, web } = await startWithQuotas(peerVersion, quotas);
+    const { cluster, web } = await startWithQuotas(quotas);
     expect(await outcomes(cluster, web, ...operations)).toEqual(['ok', 'ok', 'ok', refused, 'ok', 'ok']);
   });
 
   test('a refusal names its operation only if it is final', async () => {
-    const { cluster, web } = await startWithQuotas(peerVersion, { keys: 1 });
+    const { cluster, web } = await startWithQuotas({ keys: 1 });
     expect(await cluster.answer(web, web.write([put('a', 1), put('b', 1)]))).toEqual({
       kind: 'failed',
       failure: {
         code: refused,
         message: expect.any(String),
-        ...(peerVersion === logDecidesSince && { operation: 1 }),
+        operation: 1,
       },
     });
   });
 
   test("count the writes of all of a principal's connections", async () => {
-    const { cluster } = await startWithQuotas(peerVersion, { keys: 3 });
+    const { cluster } = await startWithQuotas({ keys: 3 });
     const programs: Agent[] = [];
     for (let count = 0; count < 10; count += 1) programs.push(await cluster.node(1, 'web1'));
     const keysBefore = cluster.status(1).keys;
@@ -297,7 +291,7 @@ describe.each(clusters)('quotas in the policy file with $peers peers', ({ peerVe
   });
 
   test('a follower that lags refuses nothing that an acknowledged write has made room for', async () => {
-    const { cluster } = await startWithQuotas(peerVersion, { keys: 1 });
+    const { cluster } = await startWithQuotas({ keys: 1 });
     const [leader = 0, follower = 0] = [cluster.leader, ...cluster.followers];
     const [one, other] = [await cluster.node(leader, 'web1'), await cluster.node(follower, 'web1')];
     await outcomes(cluster, other, put('a', 1));
@@ -307,7 +301,7 @@ describe.each(clusters)('quotas in the policy file with $peers peers', ({ peerVe
   });
 
   test('a deletion that fails makes no room', async () => {
-    const { cluster, web } = await startWithQuotas(peerVersion, { keys: 1 });
+    const { cluster, web } = await startWithQuotas({ keys: 1 });
     expect(await outcomes(cluster, web, put('a', 1), remove('a', { ifRevision: 99 }), put('b', 1))).toEqual([
       'ok',
       'PRECONDITION_FAILED',
@@ -316,7 +310,7 @@ describe.each(clusters)('quotas in the policy file with $peers peers', ({ peerVe
   });
 
   test('hold for each principal on all servers, until policies are applied', async () => {
-    const { cluster, web } = await startWithQuotas(peerVersion, { keys: 1 });
+    const { cluster, web } = await startWithQuotas({ keys: 1 });
     await outcomes(cluster, web, put('a', 1));
     expect(await outcomes(cluster, await cluster.node(2, 'web1'), put('b', 1))).toEqual([refused]);
     expect(await outcomes(cluster, await cluster.node(2, 'db1'), put('c', 1))).toEqual(['ok']);

@@ -8,7 +8,7 @@
 import { ifAllowed, type StoreClient } from '../../../orchestration/operations/index.ts';
 import { OutputReader, type OutputPiece } from '../../../orchestration/outputs/index.ts';
 import { nodesIn } from '../../../orchestration/plans/index.ts';
-import { FuturestoreError, hasErrorCode } from '../../../protocol/index.ts';
+import { hasErrorCode } from '../../../protocol/index.ts';
 import { connectionKey, nodeRecordKey } from '../../../protocol/keys/index.ts';
 import {
   needsFetch,
@@ -24,21 +24,6 @@ export type FetchClient = Required<Pick<StoreClient, 'get' | 'openStream'>>;
 const timeoutMs = 10_000;
 /** Limits the time spent on one node, because a cancelled order may keep printing indefinitely. */
 const readMsMax = 60_000;
-
-/** Disables the fallback of `OutputReader` for relays without streams. It writes requests to the store, which a console may not do. */
-const refuseWrite = (): Promise<never> =>
-  Promise.reject(
-    new FuturestoreError('VERSION_NOT_SUPPORTED', 'the relay or a server is too old for streams'),
-  );
-
-/** A reader that uses only streams. */
-const readerFor = (client: FetchClient): OutputReader => {
-  const reads: FetchClient = {
-    get: (key, options) => client.get(key, options),
-    openStream: (request) => client.openStream(request),
-  };
-  return new OutputReader({ ...reads, batch: refuseWrite, await: refuseWrite }, timeoutMs);
-};
 
 /** Why the node cannot respond, if the store shows a reason. Knowing this saves a timeout. */
 const findNodeProblem = async (client: FetchClient, node: string): Promise<OrderProblem | undefined> => {
@@ -155,7 +140,7 @@ export const fetchOutputFromNode = async (
   client: FetchClient,
   { node, bytesMax, outputs: archivedOutputs }: NodeOutput,
 ): Promise<readonly ArchivedOutput[]> => {
-  const reader = readerFor(client);
+  const reader = new OutputReader(client, timeoutMs);
   const deadlineMs = performance.now() + readMsMax;
   // Once this is set, the node is not asked for the remaining orders.
   let nodeProblem = await findNodeProblem(client, node);

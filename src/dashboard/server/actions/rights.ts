@@ -1,5 +1,5 @@
 /** Reads the viewer's permissions, so that only permitted actions are offered. The servers still authorize each action. */
-import { FuturestoreError, type AccessState, type Client } from '../../../client/index.ts';
+import { type AccessState, type Client } from '../../../client/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import {
   ownScope,
@@ -65,7 +65,7 @@ export class RightsReader {
 
   /** Returns the viewer's current rights: the same object as last time if they have not changed. */
   async read(principal: string): Promise<Rights> {
-    const { document } = await this.#ownAccess();
+    const { document } = await this.#client.rights({ timeoutMs });
     const scope = scopeIn(document, principal);
     const revoked = isAllowed(scope, 'acl.get') ? revokedIn(await this.#client.access({ timeoutMs })) : [];
     const fingerprint = JSON.stringify([principal, Buffer.from(document).toString(), revoked]);
@@ -74,16 +74,6 @@ export class RightsReader {
       this.#fingerprint = fingerprint;
     }
     return this.#rights;
-  }
-
-  async #ownAccess(): Promise<AccessState> {
-    try {
-      return await this.#client.rights({ timeoutMs });
-    } catch (error) {
-      if (!(error instanceof FuturestoreError && error.code === 'VERSION_NOT_SUPPORTED')) throw error;
-      // An older server can only return all policies, which needs permission to read them.
-      return this.#client.access({ timeoutMs });
-    }
   }
 }
 

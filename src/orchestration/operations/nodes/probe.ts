@@ -4,7 +4,7 @@ import { deleteOperation } from '../../../client/index.ts';
 import { formatDuration, hasErrorCode, resolveTo } from '../../../protocol/index.ts';
 import {
   isOk,
-  knowsKind,
+  hasOldRelay,
   orderKey,
   orderResultKey,
   orderStateOf,
@@ -38,15 +38,14 @@ export const probeNode = async (
   node: string,
   record: NodeRecord,
 ): Promise<Probe> => {
-  if (!knowsKind(record, 'command')) return { kind: 'too_old' };
+  if (hasOldRelay(record)) return { kind: 'too_old' };
   const nowMs = await client.clock({ timeoutMs });
   const key = orderKey(node, runIdAt(nowMs, randomBytes(6)), 'doctor');
   const order = writeOrder({
     work: {
       kind: 'command',
       command: 'true',
-      // If the relay supports it, the probe does not queue behind other orders.
-      ...(record.knows?.includes('parallel') === true && { parallel: true }),
+      parallel: true,
     },
     noop: true,
     beginByMs: nowMs + timeoutMs,

@@ -5,13 +5,7 @@
  * selectors need (`wanted`), such as groups and PuppetDB answers. These are fetched, and the plan is compiled again.
  */
 import { basename } from 'node:path';
-import {
-  compilePlan,
-  knownTaskOf,
-  nodesWithoutCluster,
-  patchTask,
-  planProblemText,
-} from '../../plans/index.ts';
+import { compilePlan, knownTaskOf, nodesWithoutCluster, planProblemText } from '../../plans/index.ts';
 import type {
   CompiledPlan,
   SelectorData,
@@ -29,7 +23,7 @@ import type { OfflineContext, OperationContext } from '../context.ts';
 import { compileError } from '../errors.ts';
 import { knownNodes, refuseUnfitNodes } from '../nodes/known-nodes.ts';
 import { fetchSelectorData } from '../nodes/selection.ts';
-import { patchTaskOfOlderRelays, fetchTaskFromNodes } from '../work/asked-tasks.ts';
+import { fetchTaskFromNodes } from '../work/asked-tasks.ts';
 import type { OpenedPlan, TaskFinder } from './plan-source.ts';
 import { normalizeWindowsScript } from './script-files.ts';
 import type { Payload } from '../work/payload.ts';
@@ -160,18 +154,6 @@ export const preparePlan = async (
     attempt = compiler.compile();
   }
 
-  // An older relay runs only its own version of the built-in patch task. If a target has such a relay, compile again with that version.
-  if (cluster !== undefined && attempt.result.ok) {
-    const nodes = patchedNodes(attempt.result.plan);
-    const olderPatchTask = await patchTaskOfOlderRelays(cluster, { known: allNodes, nodes });
-    if (olderPatchTask !== undefined) {
-      const text = `warning: some nodes have older relays, which run their older ${patchTask}: futurestore update upgrades them`;
-      notify({ kind: 'plan_warning', text });
-      compiler.tasksFromNodes.set(patchTask, olderPatchTask);
-      attempt = compiler.compile();
-    }
-  }
-
   const { result } = attempt;
   if (!result.ok) throw compileError(result.problems);
   const warnings = result.warnings.map(planProblemText);
@@ -210,6 +192,3 @@ const filesToSend = (
   }
   return work.kind === 'task' ? { files, modes } : { files };
 };
-
-const patchedNodes = ({ steps }: Plan): readonly string[] =>
-  steps.flatMap(({ work, targets }) => (work.kind === 'task' && work.name === patchTask ? targets : []));

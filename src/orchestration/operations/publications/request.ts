@@ -13,7 +13,6 @@ import { parsePrincipal } from '../../../protocol/scopes/index.ts';
 import {
   isOpenRequest,
   idempotentRequestPrefix,
-  keywordMissedIn,
   readRequestAnswer,
   recordContentType,
   replacedText,
@@ -33,9 +32,6 @@ const digestOf = (content: Uint8Array | string): string => createHash('sha256').
 interface EncodedRequest {
   readonly key: string;
   readonly value: Uint8Array;
-  /** Equivalent requests, which an earlier call with the same key may have sent to another leader. */
-  readonly equivalents: readonly Uint8Array[];
-  readonly beforeWrite: () => Promise<void>;
 }
 
 type OpenRequest = Pick<Future, 'generation' | 'revision'>;
@@ -91,13 +87,13 @@ const awaitAnswer = async (
   }
   throw new OrchestrationError(
     'unanswered',
-    `no server answered the request within ${formatDuration(timeoutMs)}, so it was taken back and nothing was done: the leader may run a version without published plans, so check futurestore status, and upgrade all servers`,
+    `no server answered the request within ${formatDuration(timeoutMs)}, so it was taken back and nothing was done: check futurestore status`,
   );
 };
 
 /** Throws unless the request that first used this key, whose digest is `storedDigest`, has the same content as this one. */
 const checkSameRequest = (request: EncodedRequest, storedDigest: string): void => {
-  if (![request.value, ...request.equivalents].map(digestOf).includes(storedDigest))
+  if (digestOf(request.value) !== storedDigest)
     throw new OrchestrationError(
       'key_reused',
       'the idempotency key was already used for a request with other parameters or options: use a new key',
@@ -131,7 +127,6 @@ const exchange = async (
       continue;
     }
     // 3. The key is free, or has an old refusal. Write the request.
-    await request.beforeWrite();
     const ownRequest: OpenRequest | undefined = await writeIfUnchanged(context, request, stored);
     wroteRequest = ownRequest !== undefined;
     if (ownRequest === undefined) {
@@ -164,27 +159,10 @@ const rethrowWithAdvice = (error: unknown, plan: string, principal: string): nev
   throw error;
 };
 
-const refusalError = (
-  { reason, problems }: NonNullable<RequestAnswer['refusal']>,
-  { countsActor }: { readonly countsActor: boolean },
-): Error => {
-  // Publishing has compiled the plan, so only an older leader can lack one of its keywords.
-  const unknown = keywordMissedIn(problems);
-  if (reason === 'invalid_plan')
-    return new InvalidPlanError(
-      unknown === undefined
-        ? problems
-        : [`the leader is too old for plans with ${unknown}, so nothing was started: upgrade all servers`],
-    );
-  const isLeaderTooOld =
-    countsActor && problems.some((problem) => problem.includes('unknown field "countsActor"'));
-  if (isLeaderTooOld)
-    return new OrchestrationError(
-      reason,
-      "the leader is too old to count this job's actor as a requester, so nothing was started: upgrade all servers",
-    );
-  return new OrchestrationError(reason, problems.join('; '));
-};
+const refusalError = ({ reason, problems }: NonNullable<RequestAnswer['refusal']>): Error =>
+  reason === 'invalid_plan'
+    ? new InvalidPlanError(problems)
+    : new OrchestrationError(reason, problems.join('; '));
 
 const keyForRequest = (plan: string, principal: string, idempotencyKey: string | undefined): string => {
   const { realm = '', name = '' } = parsePrincipal(principal) ?? {};
@@ -204,27 +182,6 @@ const checkNotReplaced = async (
     throw new OrchestrationError('plan_replaced', replacedText(plan));
 };
 
-/** Asks with a preview that cannot match: it compiles nothing and, unlike a start, is not recorded as a refused request. */
-const leaderChecksPublication = (context: OperationContext, plan: string): Promise<boolean> =>
-  sendRequest(context, plan, { kind: 'preview', parameters: {}, publishedAtMs: 0 }).then(
-    () => true,
-    (error: unknown) => {
-      if (!(error instanceof OrchestrationError) || error.reason === 'unanswered') throw error;
-      return !error.message.includes('unknown field "publishedAtMs"');
-    },
-  );
-
-/** The forms in which a request can be sent. The first is for the present leader. An older one gets no `publishedAtMs`. */
-const formsOf = async (
-  context: OperationContext,
-  plan: string,
-  request: PlanRequest,
-): Promise<readonly [PlanRequest, ...PlanRequest[]]> => {
-  if (request.kind !== 'start' || request.publishedAtMs === undefined) return [request];
-  const { publishedAtMs: _, ...unchecked } = request;
-  return (await leaderChecksPublication(context, plan)) ? [request, unchecked] : [unchecked, request];
-};
-
 /** Sends a request, and returns its answer. A refusal is thrown as an error. */
 export const sendRequest = async (
   context: OperationContext,
@@ -238,22 +195,11 @@ export const sendRequest = async (
     checkPositive('windowMs', request.windowMs);
   // With `countsActor`, approval rules treat the person who triggered a CI job (its actor) as a requester of the run too.
   const countsActor = context.countsActor === true && (request.kind === 'start' || request.kind === 'resume');
-  const encode = (form: PlanRequest): Uint8Array =>
-    writePlanRequest(
-      countsActor && (form.kind === 'start' || form.kind === 'resume') ? { ...form, countsActor } : form,
-    );
-  const [sent, ...equivalents] = await formsOf(context, plan, request);
-  // What an older leader cannot check is checked here, just before and after the start.
-  const uncheckedMs = sent !== request && request.kind === 'start' ? request.publishedAtMs : undefined;
-  const encoded = {
-    value: encode(sent),
-    equivalents: equivalents.map(encode),
-    beforeWrite: () => checkNotReplaced(context, plan, uncheckedMs),
-  };
+  const value = writePlanRequest(countsActor ? { ...request, countsActor } : request);
   const principal = await ownPrincipal(context);
   const key = keyForRequest(plan, principal, idempotencyKey);
   if (request.kind === 'start' || request.kind === 'resume') context.beforeStart?.();
-  const { isRepeated, ...answer } = await exchange(context, { key, ...encoded }).catch((error: unknown) =>
+  const { isRepeated, ...answer } = await exchange(context, { key, value }).catch((error: unknown) =>
     rethrowWithAdvice(error, plan, principal),
   );
   // Delete a preview's answer at once: forms request many, and they must not use up the limit on stored requests.
@@ -262,16 +208,9 @@ export const sendRequest = async (
       .batch([deleteOperation(key)], { timeoutMs: context.timeoutMs })
       .catch(() => undefined);
   const { refusal, run = '' } = answer;
-  if (refusal !== undefined) throw refusalError(refusal, { countsActor });
+  if (refusal !== undefined) throw refusalError(refusal);
   if (isRepeated)
     warn(context, `this idempotency key has already started run ${run}, so no other run is started`);
-  else
-    await checkNotReplaced(context, plan, uncheckedMs).catch(() =>
-      warn(
-        context,
-        `${plan} may have been published again just before run ${run} started, which the leader is too old to prevent: check the run, and upgrade all servers`,
-      ),
-    );
   return answer;
 };
 

@@ -5,7 +5,6 @@ import { isSegment } from '../../../protocol/scopes/index.ts';
 import {
   cleanupsMissedByCancelling,
   factsAtCancellation,
-  isLoop,
   orderKey,
   orderResultKey,
   planResultKey,
@@ -23,7 +22,6 @@ import { selectAmong } from '../nodes/selection.ts';
 import { sendRequest } from '../publications/request.ts';
 import { ifAllowed, listAll } from '../reads.ts';
 import { listRuns, runWithId } from './find-run.ts';
-import { ensureRecord } from './cancellation-record.ts';
 import { FollowedRun } from './followed-run.ts';
 import type { RunAddress } from './followed-run.ts';
 
@@ -110,7 +108,6 @@ export const cancelRun = async (
   if (facts === undefined)
     throw new OrchestrationError('not_found', `there is no run ${run} that this version can read`);
   const cancelled = facts.result === undefined && (await writeCancellation(context, facts, reason));
-  if (cancelled && facts.run.plan.steps.some(isLoop)) await ensureRecord(context, { plan, run });
   if (!cancelled || !facts.run.plan.steps.some(({ always }) => always)) return { plan, run, cancelled };
   // The run has advanced while the cancellation was on its way.
   const missedCleanups = cleanupsMissedByCancelling(factsAtCancellation((await readFacts()) ?? facts));

@@ -1,13 +1,6 @@
 /** Reads a run's result as a resume needs it: after a cancellation, with the record of where the run stood. */
-import { hasErrorCode, resolveTo, type Future } from '../../../protocol/index.ts';
-import {
-  awaitsRecord,
-  cancellationRecord,
-  planResultKey,
-  recordContentType,
-  recordDueInMs,
-  writePlanResult,
-} from '../../plans/index.ts';
+import { hasErrorCode, type Future } from '../../../protocol/index.ts';
+import { awaitsRecord, cancellationRecord, planResultKey, recordDueInMs } from '../../plans/index.ts';
 import type { PlanResult } from '../../plans/index.ts';
 import { clusterTime, type OperationContext, type StoreClient } from '../context.ts';
 import { ifAllowed } from '../reads.ts';
@@ -50,24 +43,4 @@ export const readFinalResult = async (
   await followed.load(timeoutMs);
   const { facts } = followed;
   return { future, derived: facts && cancellationRecord(facts, nowMs) };
-};
-
-/** Stores the record if an older leader does not, because that leader resumes from the stored result, and deletes the orders. */
-export const ensureRecord = async (context: OperationContext, address: RunAddress): Promise<void> => {
-  const { client, timeoutMs } = context;
-  const { future, derived } = await readFinalResult(context, address);
-  if (future === undefined || derived === undefined) return;
-  const { key, revision, sensitive } = future;
-  const options = {
-    contentType: recordContentType,
-    preconditions: { ifRevision: revision },
-    supersede: true,
-    sensitive,
-  };
-  try {
-    await ifAllowed(client.batch([resolveTo(key, writePlanResult(derived), options)], { timeoutMs }));
-  } catch (error) {
-    // The leader has written it after all.
-    if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
-  }
 };

@@ -1,5 +1,4 @@
 /** Which runs a user may list. The servers log each denied request, so a requester's ordinary start should cause none. */
-import { hasErrorCode } from '../../../protocol/index.ts';
 import { planRunKey } from '../../../protocol/keys/index.ts';
 import { ownScope, parsePrincipal, type OwnPolicies } from '../../../protocol/scopes/index.ts';
 import type { OperationContext } from '../context.ts';
@@ -18,10 +17,7 @@ export const listRights = async (
   { client, timeoutMs }: OperationContext,
   plan: string,
 ): Promise<ListRights> => {
-  const rights = await client.rights?.({ timeoutMs }).catch((error: unknown) => {
-    if (hasErrorCode(error, 'VERSION_NOT_SUPPORTED')) return undefined;
-    throw error;
-  });
+  const rights = await client.rights?.({ timeoutMs });
   const principal = parsePrincipal(client.state.server?.principal ?? '');
   if (rights === undefined || rights.document.length === 0 || principal === undefined) return unknownRights;
   const document = JSON.parse(new TextDecoder().decode(rights.document)) as OwnPolicies;

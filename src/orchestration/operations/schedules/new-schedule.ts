@@ -1,9 +1,8 @@
 /** Adds a schedule, or runs an existing one immediately. Both operations compile the plan as the servers do. */
-import { compilePlan, listedSteps, newerKeywordsIn, planProblemText } from '../../plans/index.ts';
+import { compilePlan, listedSteps, planProblemText } from '../../plans/index.ts';
 import type {
   SelectorData,
   KnownNode,
-  Parameters,
   Plan,
   Schedule,
   StoredPlan,
@@ -89,11 +88,6 @@ export const addSchedule = async (
   return schedule;
 };
 
-const requirementsOf = (plan: StoredPlan, parameters: Parameters): Pick<Schedule, 'requires'> => {
-  const requires = newerKeywordsIn(plan, parameters);
-  return requires.length > 0 ? { requires } : {};
-};
-
 const newSchedule = async (context: OperationContext, request: ScheduleRequest): Promise<Schedule> => {
   const { parameters = {}, noop = false, begins, zone, windowMs } = request;
   const settings = { parameters, noop, begins, zone, ...(windowMs !== undefined && { windowMs }) };
@@ -108,7 +102,6 @@ const newSchedule = async (context: OperationContext, request: ScheduleRequest):
     ...copy,
     ...settings,
     ...(request.beside === true && { beside: true as const }),
-    ...requirementsOf(copy, parameters),
   };
   // Only to verify that the stored copy can run.
   await compileSchedule(context, schedule, allNodes);
@@ -128,7 +121,6 @@ const publishedPlanReference = async (
     files: {},
     tasks: {},
     published: true,
-    ...requirementsOf(publication, { ...parameters, ...publication.fixed }),
   };
 };
 

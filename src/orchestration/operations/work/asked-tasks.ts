@@ -4,8 +4,8 @@ import { declareOperation, deleteOperation } from '../../../client/index.ts';
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { formatDuration, hasErrorCode } from '../../../protocol/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
-import { patchTask, readTaskAnswer, taskQuestionKey } from '../../plans/index.ts';
-import type { NodeRecord, TaskAnswer, TaskDescription } from '../../plans/index.ts';
+import { readTaskAnswer, taskQuestionKey } from '../../plans/index.ts';
+import type { TaskAnswer, TaskDescription } from '../../plans/index.ts';
 import { connectionsPattern, offlineNodes } from '../../waits/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import type { Targets } from '../nodes/targets.ts';
@@ -58,31 +58,6 @@ export const askAnyNodeAboutTask = async (
   if (node === undefined) return undefined;
   const answer = await askNodeAboutTask(client, node, task, timeoutMs);
   return { ...answer, node };
-};
-
-/**
- * Whether an order for the built-in patch task must name exactly the version that this relay has. A newer relay runs its own version
- * whichever is named (`runsOwnPatch`). An older one can be sent the task's files, but only if it accepts unsigned scripts.
- */
-const needsMatchingPatchTask = (nodeRecord: NodeRecord): boolean => {
-  const predatesTasks = nodeRecord.knows === undefined;
-  if (predatesTasks || nodeRecord.runsOwnPatch === true) return false;
-  const acceptsScripts = nodeRecord.takes.includes('script');
-  const requiresSignedScripts = nodeRecord.signed?.includes('script') === true;
-  return !acceptsScripts || requiresSignedScripts;
-};
-
-/** Fetches the patch task from a relay that needs a matching version. Undefined if no target has such a relay, or it does not answer. */
-export const patchTaskOfOlderRelays = async (
-  context: AskContext,
-  targets: Targets,
-): Promise<TaskDescription | undefined> => {
-  const olderNodes = targets.known.filter(
-    ({ nodeRecord }) => nodeRecord !== undefined && needsMatchingPatchTask(nodeRecord),
-  );
-  // Only nodes that are listed in `known` are asked.
-  const taskOrError = await fetchTaskFromNodes(context, patchTask, { ...targets, known: olderNodes });
-  return typeof taskOrError === 'string' ? undefined : taskOrError;
 };
 
 /** Asks a node to describe the task. Returns an error message if that fails. */

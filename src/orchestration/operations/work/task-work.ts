@@ -1,5 +1,5 @@
 /** Turns a request to run a Puppet task into the work of an order. A payload is the files and secrets that are sent with it. */
-import { knownTaskOf, patchTask, taskValues, taskWorkOf, valueOfText } from '../../plans/index.ts';
+import { knownTaskOf, taskValues, taskWorkOf, valueOfText } from '../../plans/index.ts';
 import type {
   KnownTask,
   ParameterValue,
@@ -12,7 +12,7 @@ import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import type { Targets } from '../nodes/targets.ts';
-import { patchTaskOfOlderRelays, nodesAccepting, fetchTaskFromNodes } from './asked-tasks.ts';
+import { nodesAccepting, fetchTaskFromNodes } from './asked-tasks.ts';
 import { sendPayload } from './sent-work.ts';
 import type { Payload } from './payload.ts';
 
@@ -51,10 +51,7 @@ const findTask = async (
 ): Promise<{ readonly task: KnownTask; readonly payload: Payload }> => {
   const library = context.source.tasks();
   const localTask = library.find(name);
-  // Older relays can run only their own version of the built-in patch task.
-  const olderPatchTask = name === patchTask ? await patchTaskOfOlderRelays(context, targets) : undefined;
-  const mayUseLocalCopy = olderPatchTask === undefined && prefersLocalCopy(targets);
-  if (mayUseLocalCopy && !isProblem(localTask))
+  if (prefersLocalCopy(targets) && !isProblem(localTask))
     return { task: localTask, payload: { files: localTask.files, modes: localTask.modes } };
 
   const lookupError = (nodeProblem: string): OrchestrationError =>
@@ -62,7 +59,7 @@ const findTask = async (
       'invalid_request',
       isProblem(localTask) ? `${localTask}; ${nodeProblem}` : nodeProblem,
     );
-  const description = olderPatchTask ?? (await fetchTaskFromNodes(context, name, targets));
+  const description = await fetchTaskFromNodes(context, name, targets);
   if (isProblem(description)) throw lookupError(description);
   // The local modules may define Puppet type aliases that the node's description lacks.
   const nodeTask = knownTaskOf(name, library.withAliases(name, description));

@@ -210,10 +210,7 @@ export class StoreClient {
     return writeOutcomeOf(yield* this.#main.write(subject, operations));
   }
 
-  /**
-   * Writes without any permission, so neither keys nor values may come from a user's request. While an older server is a member, the
-   * replicated policies refuse it.
-   */
+  /** Writes without any permission, so neither keys nor values may come from a user's request. */
   *writeAsServer(operations: readonly Operation[]): Coroutine<WriteOutcome> {
     return writeOutcomeOf(yield* this.#main.write(nobody, operations, { byServer: true }));
   }

@@ -39,12 +39,6 @@ export const withheldSteps = ({ plan, noop, skip }: RunOptions): ReadonlyMap<str
   return withheld;
 };
 
-/** Whether a dry run reaches a step that uses an unknown result. Older servers would treat that result as missing. */
-export const hasUnknownDryRunResults = (run: RunOptions): boolean => {
-  const withheld = withheldSteps(run);
-  return run.plan.steps.flatMap(resultSourcesOf).some((name) => withheld.get(name) === 'dry_run');
-};
-
 /** Returns an error message if a step would have to act on an unknown result. */
 export const unknownResultProblem = (run: RunOptions): string | undefined => {
   const withheld = withheldSteps(run);

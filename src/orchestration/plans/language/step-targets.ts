@@ -1,8 +1,8 @@
 /** Reads the `targets` of a step in a plan file, and checks that those nodes would accept the step's work. */
 import { namesText } from '../../../lib/values/index.ts';
-import { knowsKind, type NodeRecords } from '../nodes/node-record.ts';
+import { type NodeRecords } from '../nodes/node-record.ts';
 import { nodeRecordsByName } from '../nodes/unfit-nodes.ts';
-import { featuresUsedBy, type Work } from '../orders/work.ts';
+import { type Work } from '../orders/work.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { Interpolated } from './parts.ts';
 import type { YamlPart } from './parts.ts';
@@ -72,10 +72,7 @@ const nodesText = (names: readonly string[]): string =>
 /** A loop has thousands of steps. */
 const recordsCache = new WeakMap<readonly KnownNode[], NodeRecords>();
 
-/**
- * Reports the targets that would refuse the work. In a node record, `knows` lists what the relay's version supports, and `takes` lists
- * the kinds of work that its profile accepts. A list that is not available is not checked.
- */
+/** Reports the targets whose profile does not accept the work. A node without a record is not checked. */
 export const reportUnfitTargets = (
   step: YamlPart,
   works: readonly Work[],
@@ -84,18 +81,11 @@ export const reportUnfitTargets = (
 ): void => {
   const nodeRecords = recordsCache.get(nodes) ?? nodeRecordsByName(nodes);
   recordsCache.set(nodes, nodeRecords);
-  for (const setting of new Set(works.flatMap(featuresUsedBy))) {
-    const outdatedNodes = targets.filter((name) => nodeRecords.get(name)?.knows?.includes(setting) === false);
-    if (outdatedNodes.length > 0)
-      step.reportUnfitNode(`the relay on ${nodesText(outdatedNodes)} is too old for ${setting}: update it`);
-  }
   for (const kind of new Set(works.map((work) => work.kind))) {
     const refusingNodes = targets.filter((name) => nodeRecords.get(name)?.takes.includes(kind) === false);
     if (refusingNodes.length === 0) continue;
-    const needsUpdate = refusingNodes.some((name) => !knowsKind(nodeRecords.get(name), kind));
-    const updateAdvice = needsUpdate ? 'update the relay, which is too old for it, and ' : '';
     step.reportUnfitNode(
-      `${nodesText(refusingNodes)} would refuse this step: ${updateAdvice}add ${kind} to orders.take in the relay's profile`,
+      `${nodesText(refusingNodes)} would refuse this step: add ${kind} to orders.take in the relay's profile`,
     );
   }
 };

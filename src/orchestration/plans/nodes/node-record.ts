@@ -1,5 +1,5 @@
 /** The node record: what a relay reports about its node and about the orders that it accepts. */
-import type { WorkKind } from '../orders/work.ts';
+import { workKinds, type WorkKind } from '../orders/work.ts';
 
 /** Operators use node records to select nodes, and to see which orders they accept. */
 export interface NodeRecord {
@@ -42,23 +42,23 @@ export interface NodeRecord {
 /** The facts that are published unless others are configured. */
 export const defaultFacts = ['os.family', 'os.name', 'os.release.major'] as const;
 
-/** The kinds supported by relays that predate `knows`. */
-const firstKinds: readonly string[] = ['apply', 'agent', 'restart', 'update'];
+/** A relay before 0.5 gets no order but `update`. */
+export const hasOldRelay = (record: NodeRecord | undefined): boolean =>
+  record !== undefined && record.ownSchedule === undefined && /^0\.[0-4]\./.test(record.version);
 
-/** Whether the version of the relay is new enough for such orders. */
-export const knowsKind = (nodeRecord: NodeRecord | undefined, kind: WorkKind): boolean =>
-  (nodeRecord?.knows ?? firstKinds).includes(kind);
+/** Servers and commands of 0.5 give a relay no work that is missing from this list. */
+export const relayAbilities = [
+  ...workKinds,
+  ...'run_as,env_vars,parallel,streams,mode,owner,lockstep,for_each,always,concurrency in percent,signed_plans,reruns'.split(
+    ',',
+  ),
+];
 
 /** Why a relay in its sandbox refuses these kinds of orders, and the remedy. */
 export const sandboxProblem = (node: string, kinds: readonly string[]): string =>
   `${node} refuses ${kinds.join(', ')} orders, because its relay runs in a sandbox, where /home is empty and /tmp is private: ` +
   'link /etc/systemd/system/futurestore-relay.service.d/sandbox.conf to /dev/null (with npm, install futurestore-relay-with-orders.service instead), ' +
   "and run systemctl daemon-reload && systemctl restart futurestore-relay. To allow them in the sandbox, set orders.in_sandbox to true in the relay's profile";
-
-/** Listed in `knows` by relays that support streams. */
-export const streamsFeature = 'streams';
-
-export const knowsStreams = ({ knows = [] }: NodeRecord): boolean => knows.includes(streamsFeature);
 
 /** The node's own modules, or those of its site's Puppet server. */
 export const classSources = ['node', 'server'] as const;

@@ -1,21 +1,15 @@
 /**
  * Whether the targets of a plan accept its work. No run starts otherwise, whether a user or a schedule starts it.
  *
- * A node record lists the kinds of work that the relay accepts (`takes`), those that need a signature (`signed`), and the features that its
- * version supports (`knows`). A node without a relay has `ownSchedule`.
+ * A node record lists the kinds of work that the relay accepts (`takes`), and those that need a signature (`signed`).
+ * A node without a relay has `ownSchedule`.
  */
 import type { KnownNode } from '../language/nodes.ts';
 import { nodeNamesText } from './node-names.ts';
-import { knowsKind, sandboxProblem, type NodeRecord, type NodeRecords } from './node-record.ts';
+import { hasOldRelay, sandboxProblem, type NodeRecord, type NodeRecords } from './node-record.ts';
 import type { Step } from '../plan.ts';
-import {
-  hasOwnSignature,
-  kindText,
-  signedPlansFeature,
-  signingAdvice,
-  worksOf,
-} from '../published/signed-plan.ts';
-import { featuresUsedBy, type WorkKind } from '../orders/work.ts';
+import { hasOwnSignature, kindText, signingAdvice, worksOf } from '../published/signed-plan.ts';
+import { type WorkKind } from '../orders/work.ts';
 
 export const nodeRecordsByName = (nodes: readonly KnownNode[]): NodeRecords =>
   new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
@@ -40,7 +34,6 @@ export const unfitNodesProblem = (
   skip: readonly string[] = [],
 ): string | undefined =>
   unsignedProblem(steps, records) ??
-  settingsProblem(steps, records) ??
   kindsProblem(steps, records) ??
   sandboxedProblem(without(steps, new Set(skip)), records);
 
@@ -59,13 +52,13 @@ const kindsProblem = (steps: readonly Step[], records: NodeRecords): string | un
     const unknown = nodesWhere(targets, records, (record) => record === undefined);
     if (unknown.size > 0)
       return `no relay that accepts orders is known on ${nodeNamesText(unknown)}: check that you have permission to see the node, and that it runs a relay with "orders: { take: [${kind}] }" in its profile`;
+    const outdated = nodesWhere(kind === 'update' ? [] : targets, records, hasOldRelay);
+    if (outdated.size > 0)
+      return `the relay on ${nodeNamesText(outdated)} is from before 0.5: upgrade it with its package or futurestore update, or run futurestore nodes --forget if the node is gone`;
     const refusing = nodesWhere(targets, records, (record) => record?.takes.includes(kind) !== true);
     const withoutRelay = nodesWhere(refusing, records, (record) => record?.ownSchedule !== undefined);
     if (withoutRelay.size > 0)
       return `${nodeNamesText(withoutRelay)} ${withoutRelay.size === 1 ? 'has' : 'have'} no relay, and can only run the Puppet agent: start a relay with "orders: { take: [${kind}] }" in its profile`;
-    const outdated = nodesWhere(refusing, records, (record) => !knowsKind(record, kind));
-    if (outdated.size > 0)
-      return `the relay on ${nodeNamesText(outdated)} is too old for ${kind} orders: update it, and add ${kind} to "orders: { take: […] }" in its profile`;
     if (refusing.size > 0)
       return `${nodeNamesText(refusing)} ${refusing.size === 1 ? 'does' : 'do'} not accept ${kind} orders: add ${kind} to "orders: { take: […] }" in the relay's profile, and restart the relay`;
   }
@@ -92,43 +85,6 @@ const sandboxedProblem = (steps: readonly Step[], records: NodeRecords): string 
   return undefined;
 };
 
-/** Finds targets whose relay is too old for a setting of the work, such as `run_as`. */
-const settingsProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
-  for (const { work, check, targets } of steps) {
-    const works = check === undefined ? [work] : [work, check.work];
-    for (const setting of works.flatMap(featuresUsedBy)) {
-      // A node without a record, or too old to list its features, is left to `kindsProblem`.
-      const outdated = nodesWhere(targets, records, (record) => record?.knows?.includes(setting) === false);
-      if (outdated.size > 0)
-        return `the relay on ${nodeNamesText(outdated)} is too old for ${setting}: update it`;
-    }
-  }
-  return undefined;
-};
-
-/** A relay that demands a signature compiles the signed plan itself, so it must know the `keywords` that the plan's files use. */
-export const signedKeywordsProblem = (
-  steps: readonly Step[],
-  keywords: readonly string[],
-  records: NodeRecords,
-): string | undefined => {
-  const checkingNodes = steps.flatMap((step) =>
-    step.targets.filter((node) =>
-      worksOf(step).some(({ kind }) => records.get(node)?.signed?.includes(kind)),
-    ),
-  );
-  for (const keyword of keywords) {
-    const outdated = nodesWhere(
-      checkingNodes,
-      records,
-      (record) => record?.knows?.includes(keyword) !== true,
-    );
-    if (outdated.size > 0)
-      return `the relay on ${nodeNamesText(outdated)} is too old for a signed plan with ${keyword}: update it`;
-  }
-  return undefined;
-};
-
 /** Finds targets that require a signature which neither the work itself nor a signed plan provides. */
 const unsignedProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
   for (const step of steps) {
@@ -147,14 +103,6 @@ const unsignedProblem = (steps: readonly Step[], records: NodeRecords): string |
       if (signedPlan === undefined) return `${demand}: ${signingAdvice(work)}`;
       if (usesEarlierResults)
         return `${demand}, which cannot cover the result of another step that step ${name} uses: pass it as a parameter of the plan`;
-      // The orders of all targets refer to the signed plan, even those for nodes that require no signature.
-      const outdated = nodesWhere(
-        targets,
-        records,
-        (record) => record?.knows?.includes(signedPlansFeature) !== true,
-      );
-      if (outdated.size > 0)
-        return `the relay on ${nodeNamesText(outdated)} is too old for signed plans: update it`;
     }
   }
   return undefined;

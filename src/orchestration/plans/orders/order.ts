@@ -83,18 +83,6 @@ export type OrderDataKind = 'output' | 'result' | 'sensitive';
 /** Returned by such a stream if the node has no data for the order. */
 export const outputIsGone = 'gone';
 
-/** A part of what an order has printed, for a reader without streams. */
-export interface OutputPart {
-  /** The offset of the first byte. It is greater than requested if the node has discarded the earlier bytes. */
-  readonly at: number;
-  /** In base64. */
-  readonly bytes: string;
-  /** The order has finished, and no more output follows. */
-  readonly isLast: boolean;
-  /** The node has no output for this order, or has deleted it. */
-  readonly isGone?: true;
-}
-
 export interface OrderOutput {
   /** The tail of stdout and stderr combined. The node keeps more for a few days. */
   readonly text: string;

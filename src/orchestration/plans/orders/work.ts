@@ -88,18 +88,6 @@ export interface ProgramSettings {
 /** The names of `runAs` and `envVars` in plan files, and in the list of features that a relay says it supports. */
 export const settingNames = ['run_as', 'env_vars'] as const;
 
-/** All that `featuresUsedBy` can return. */
-export const featureNames = [...settingNames, 'parallel', 'streams', 'mode', 'owner'] as const;
-
-/** The features that a relay must support to do this work. `mode` and `owner` are settings of file transfers. */
-export const featuresUsedBy = (work: { readonly kind: string } & ProgramSettings): readonly string[] => [
-  ...(work.runAs === undefined ? [] : ['run_as']),
-  ...(work.envVars === undefined ? [] : ['env_vars']),
-  ...(work.parallel === undefined ? [] : ['parallel']),
-  ...(work.attached === undefined ? [] : ['streams']),
-  ...['mode', 'owner'].filter((name) => name in work),
-];
-
 export interface CommandWork extends SignedProgram, ProgramSettings {
   readonly kind: 'command';
   readonly command: string;

@@ -1,13 +1,12 @@
 /** Schedules: plans that the servers start at a set time, once or repeatedly. */
-import type { NewerKeyword } from './newer-keywords.ts';
 import type { StoredPlan } from './publication.ts';
 
 /** The value of `schedules/NAME`. Its author starts the runs: they have that principal's rights. */
 export interface Schedule extends StoredPlan {
   /** The schedule stores no files or tasks, and instead requests the published plan of that name. */
   readonly published?: true;
-  /** A server that lacks one of these keywords cannot read the schedule, and so leaves its runs to a newer leader. */
-  readonly requires?: readonly NewerKeyword[];
+  /** Only in schedules that releases up to 0.5 have stored. */
+  readonly requires?: readonly string[];
   /** Unparsed, as the user typed them. */
   readonly parameters: Readonly<Record<string, string>>;
   readonly noop: boolean;

@@ -24,9 +24,6 @@ export interface SignedPlan extends StoredPlan {
   readonly hasOpenTargets: boolean;
 }
 
-/** A relay that can check signed plans lists this in `NodeRecord.knows`. Older ones refuse an order with a `SignedStep`. */
-export const signedPlansFeature = 'signed_plans';
-
 /** All work that a step can order: its main work, the reboot and the check. */
 export const worksOf = ({ work, reboot, check }: Step): readonly Work[] =>
   [isNodeWork(work) ? work : undefined, reboot, check?.work].filter((one) => one !== undefined);

@@ -14,7 +14,7 @@ import {
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
 import { withCallerKey } from '../orders/caller-key.ts';
 import { outcomes } from '../orders/order.ts';
-import type { Order, OrderResult, OutputPart } from '../orders/order.ts';
+import type { Order, OrderResult } from '../orders/order.ts';
 import { catalogValues } from './catalog-values.ts';
 import { jsonData, integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { signedStep } from './signed-plans.ts';
@@ -109,10 +109,3 @@ export const writeOrderResult = (result: OrderResult): Uint8Array =>
   encodeValidated('result', result, readOrderResult);
 
 /** A piece of an order's output: `bytes` in base64, from the offset `at`. With `isGone`, the node has no output for the order. */
-const outputPart = object({ at: integerFromZero, bytes: text, isLast: yesOrNo, isGone: flag });
-
-export const readOutputPart = (value: Uint8Array): RecordReadResult<OutputPart> =>
-  readJson(value, 'the output', outputPart);
-
-export const writeOutputPart = (part: OutputPart): Uint8Array =>
-  encodeValidated('output', part, readOutputPart);

@@ -28,7 +28,6 @@ import { jsonText } from '../parameters/parameter-values.ts';
 import { compressed, decompressed, uncompressedBytesMax } from './compression.ts';
 import { fromStoredPlan, toStoredPlan } from './conditions.ts';
 import { inEnvelope, openEnvelope } from './envelope.ts';
-import { requiredFeatures } from './features.ts';
 import { integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { runPublication } from './publications.ts';
 import { fromStoredResumes, toStoredResumes } from './resumes.ts';
@@ -233,17 +232,14 @@ export const readPlanResult = (value: Uint8Array): RecordReadResult<PlanResult> 
 /** Throws INVALID_ARGUMENT if no reader would accept it, or if it is too large for a value. */
 export const writePlanRun = (run: PlanRun): Uint8Array => {
   const stored = toStoredRun(run);
-  const newerFeatures = requiredFeatures(stored);
-  const hasLoops = newerFeatures.includes('for_each');
+  const hasLoops = run.plan.steps.some(({ work, iteration }) => work.kind === 'for_each' || iteration);
   const plain = encodeValidated('run', stored, (value) =>
     readStoredRun(value, hasLoops ? uncompressedBytesMax : undefined),
   );
-  if (newerFeatures.length === 0) return plain;
-  const envelope = inEnvelope(run.plan, new TextDecoder().decode(plain), newerFeatures);
+  if (!hasLoops) return plain;
+  const envelope = inEnvelope(run.plan, new TextDecoder().decode(plain), ['for_each']);
   const wrapped = new TextEncoder().encode(JSON.stringify(envelope));
   if (wrapped.length <= limits.valueBytesMax) return wrapped;
-  // If the envelope makes the run too large, store it unwrapped, although an older server would then fail it.
-  if (!hasLoops) return plain;
   throw new FuturestoreError(
     'INVALID_ARGUMENT',
     `The run has ${wrapped.length} bytes even when compressed, more than ${limits.valueBytesMax}: give its for_each fewer nodes`,

@@ -12,7 +12,6 @@ import {
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import { newerKeywords } from '../published/newer-keywords.ts';
 import type { ScheduleTiming, Schedule, ScheduleState } from '../published/schedule.ts';
 import { integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { storedPlanFields } from './stored-plans.ts';
@@ -20,7 +19,7 @@ import { storedPlanFields } from './stored-plans.ts';
 const schedule = strictObject({
   ...storedPlanFields,
   published: flag,
-  requires: optional(list(oneOf(newerKeywords))),
+  requires: optional(list(oneOf(['lockstep', 'for_each', 'always', 'concurrency in percent']))),
   parameters: dictionary(text),
   noop: yesOrNo,
   beside: flag,

@@ -9,9 +9,6 @@ export const autoRerunPlanName = 'auto-rerun';
 /** The plan of `futurestore reruns wait`. */
 export const rerunWaitPlanName = 'reruns-wait';
 
-/** A relay that supports reruns lists this in its node record. An older one would let a rerun override Puppet's `use_cached_catalog`. */
-export const rerunsFeature = 'reruns';
-
 /** When a relay renews its node record during a Puppet run. These are also the limits on how long other consumers wait for that run. */
 export const runHeartbeatMs = { first: 3 * 60_000, interval: 60_000, last: 15 * 60_000 } as const;
 

@@ -2,9 +2,9 @@
  * Knows whether all members can read the newer commands of the log, also while one of them is down.
  *
  * Links tell the versions of the members that run. For the others, the replicated state keeps the lowest version that the members had when
- * they were last seen. Older servers ignore that record.
+ * they were last seen.
  */
-import { logDecidesSince, peerProtocolVersion, revisedWritesSince } from '../../peers/index.ts';
+import { peerProtocolVersion } from '../../peers/index.ts';
 import type { Store } from '../../state/index.ts';
 import type { Commands } from '../requests/commands.ts';
 import type { Membership } from './membership.ts';
@@ -26,17 +26,8 @@ export class ClusterVersion {
     this.#options = options;
   }
 
-  /** Whether all members can read writes with limits or refusals, and evictions. */
-  get canLogDecide(): boolean {
-    return this.#lowest >= logDecidesSince;
-  }
-
-  get canReadRevisedWrites(): boolean {
-    return this.#lowest >= revisedWritesSince;
-  }
-
-  /** The lowest peer protocol version of all members. 0 if one is too old to keep this record. */
-  get #lowest(): number {
+  /** The lowest peer protocol version of all members. A command that 0.5 cannot read must wait for it. */
+  get lowest(): number {
     const { membership } = this.#options;
     const store = this.#options.store();
     let lowest = peerProtocolVersion;
@@ -45,7 +36,7 @@ export class ClusterVersion {
       const hasStarted = store.announcedIncarnationOf(member) !== undefined;
       lowest = Math.min(lowest, membership.versionOf(member) ?? (hasStarted ? store.clusterVersion : lowest));
     }
-    return lowest < logDecidesSince ? 0 : lowest;
+    return lowest;
   }
 
   /** Corrects the record. Every server does so, because one that ran an older release in between has lost its own. */
@@ -54,7 +45,7 @@ export class ClusterVersion {
     const store = this.#options.store();
     // Until this server has applied its own start, its state may lack that of other members.
     if (store.announcedIncarnationOf(self)?.incarnation !== incarnation) return;
-    const lowest = this.#lowest;
+    const { lowest } = this;
     if (lowest === store.clusterVersion || commands.isPending(this.#commandNumber)) return;
     this.#commandNumber = commands.submit({ kind: 'cluster_version', version: lowest }).number;
   }

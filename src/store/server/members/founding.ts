@@ -6,7 +6,6 @@
  * first entry comes with the cluster's real founders.
  */
 import {
-  foundingSince,
   type PeerLogStatus,
   type PeerPresence,
   type PeerRefusal,
@@ -40,17 +39,15 @@ const secondClusterMs = 15_000;
 /** The peer record with the name of a peer that has a history. It is on disk, because that peer may be down at the next start. */
 const historyKey = 'history';
 
-/** The peer record with the commit index of an older leader, at the time when this server took its founders from the file. */
+/** The peer record with the commit index of a leader before 0.3. Only releases up to 0.5 wrote it. */
 const committedKey = 'committed';
-
-type AppendRequest = Extract<Message, { readonly kind: 'append_request' }>;
 
 /** What a listed peer has answered. A peer without an answer has not been reached. */
 type Answer =
   /** It has accepted this server's link, but has sent no status yet. */
   | { readonly kind: 'linked' }
   | { readonly kind: 'refused'; readonly reason: string }
-  /** `listed` is empty if the peer only waits to be added, or is too old to report its list. */
+  /** `listed` is empty if the peer only waits to be added. */
   | { readonly kind: 'empty'; readonly listed: readonly number[] };
 
 interface FoundingOptions {
@@ -75,10 +72,8 @@ export class Founding {
   readonly #answers = new Map<number, Answer>();
   /** The name of a listed peer that has reported committed entries. */
   #peerWithHistory: string | undefined;
-  /** The peers whose version neither names the founders nor adds listed servers. */
-  readonly #olderPeers = new Set<number>();
   /** A candidate with a shorter log lacks committed entries, perhaps the one that shows that the file's founders are wrong. */
-  #candidateIndexMin: number;
+  readonly #candidateIndexMin: number;
   /** The voters that this process has given to Raft. */
   #founders: readonly number[] = [];
   /** A log never becomes empty again, so this saves asking Raft for each message. */
@@ -129,9 +124,7 @@ export class Founding {
 
   // ---- answers ----
 
-  connected(peer: number, version: number): void {
-    if (version < foundingSince) this.#olderPeers.add(peer);
-    else this.#olderPeers.delete(peer);
+  connected(peer: number): void {
     if (!this.#isEmpty || this.#answers.get(peer)?.kind === 'empty') return;
     this.#answers.set(peer, { kind: 'linked' });
     this.decide();
@@ -203,11 +196,6 @@ export class Founding {
   /** Why this server must not found a cluster now, and what to do about it. */
   #obstacle(): string | undefined {
     const { self, listed } = this.#options;
-    if (this.#peerWithHistory !== undefined && this.#olderPeers.size > 0)
-      return (
-        `${this.#peerWithHistory} already belongs to a cluster, which runs an older version: upgrade its servers first, ` +
-        `or restart this server with --join (join: true) and only then run futurestore member add ${self.name}`
-      );
     if (this.#peerWithHistory !== undefined)
       return (
         `${this.#peerWithHistory} already belongs to a cluster, so this server waits to be added to it: list all servers in its ` +
@@ -266,21 +254,10 @@ export class Founding {
       message.entries[0]?.index === 1 &&
       message.term >= this.#options.raft.status().term;
     if (startsLog) {
-      const founders = message.founders ?? this.#guessFounders(message);
+      const founders: readonly number[] = message.founders ?? [];
       this.#setFounders(founders.includes(this.#options.self.id) ? founders : []);
     }
     return true;
-  }
-
-  /**
-   * An older leader does not name the founders. A committed configuration makes them unnecessary. Otherwise the file is trusted, as in
-   * that version, although an entry that has not arrived yet may show that this server was added later.
-   */
-  #guessFounders({ entries, commit }: AppendRequest): readonly number[] {
-    if (entries.some(({ kind, index }) => kind === 'configuration' && index <= commit)) return [];
-    this.#candidateIndexMin = commit;
-    this.#options.savePeerRecord({ key: committedKey, value: Buffer.from(String(commit)) });
-    return this.#ownList;
   }
 
   /** The point before the first entry, with the founders. Only until the log is compacted. */

@@ -2,8 +2,7 @@
  * Requests about policies and revocations, on the server that receives them. A change goes through the log, and takes effect
  * on every server at the same place in it.
  *
- * It also supplies what a write records about its writer: the author of values, and events such as who approved a run. All of this depends
- * on the servers' versions: each `…Since` constant is the first peer protocol version with that feature.
+ * It also supplies what a write records about its writer: the author of values, and events such as who approved a run.
  */
 import {
   limits,
@@ -16,9 +15,7 @@ import { eventNotesOf } from '../../../protocol/events/index.ts';
 import {
   mayBePath,
   canonicalJson,
-  hasStartRule,
   keepsAuthor,
-  parseVariableSource,
   type PolicyDocument,
 } from '../../../protocol/scopes/index.ts';
 import {
@@ -28,20 +25,7 @@ import {
   type Store,
   type WriteEvents,
 } from '../../state/index.ts';
-import {
-  authorsSince,
-  eventsSince,
-  listClaimsSince,
-  peerProtocolVersionLeast,
-  policyChecksSince,
-  sensitiveRuleSince,
-  startRuleSince,
-} from '../../peers/index.ts';
-import {
-  possiblyOlderMemberProblem,
-  knownOlderMemberProblem,
-  type KnownVersionsOptions,
-} from '../members/known-versions.ts';
+import type { Membership } from '../members/membership.ts';
 import type { PeerStatuses } from '../members/peer-statuses.ts';
 import type { GatewayEvent, GatewayRequest } from '../port.ts';
 
@@ -50,43 +34,14 @@ export type AccessChangeRequest = Extract<
   { readonly kind: 'acl_apply' | 'acl_revoke' | 'acl_restore' }
 >;
 
-interface AccessRequestsOptions extends KnownVersionsOptions {
+interface AccessRequestsOptions {
+  readonly self: number;
+  readonly membership: Pick<Membership, 'directory'>;
   readonly store: () => Store;
   readonly statuses: Pick<PeerStatuses, 'statusOf'>;
   readonly wallMs: () => number;
   readonly filePolicies?: (() => PolicyDocument) | undefined;
 }
-
-const hasSensitiveRule = ({ policies }: PolicyDocument): boolean =>
-  Object.values(policies).some((rules) => rules.some(({ sensitive }) => sensitive !== undefined));
-
-const hasCappedRealm = ({ realms }: PolicyDocument): boolean =>
-  Object.values(realms).some(({ capped }) => capped !== undefined);
-
-/** Whether a realm has a list variable, or one of the token settings that were introduced in the same version. */
-const hasListClaimSettings = ({ realms }: PolicyDocument): boolean =>
-  Object.values(realms).some(({ jwt, vars = {} }) => {
-    const hasTokenSetting = (jwt?.names ?? jwt?.other_names ?? jwt?.require_verified_email) !== undefined;
-    return (
-      hasTokenSetting || Object.values(vars).some((source) => parseVariableSource(source)?.kind === 'list')
-    );
-  });
-
-/**
- * The features of a policy document that older servers do not know, each with the first version of the protocol between
- * servers that does. A document with such a feature is accepted only when all servers know it: an older one would refuse
- * the whole document.
- */
-const versionedFeatures: readonly {
-  readonly since: number;
-  readonly isUsedBy: (document: PolicyDocument) => boolean;
-}[] = [
-  { since: startRuleSince, isUsedBy: hasStartRule },
-  { since: sensitiveRuleSince, isUsedBy: hasSensitiveRule },
-  // `capped` needs the same version as the `start` rule.
-  { since: startRuleSince, isUsedBy: hasCappedRealm },
-  { since: listClaimsSince, isUsedBy: hasListClaimSettings },
-];
 
 /** The sources of variables that may be paths into nested claims, such as 'list:realm_access.roles'. */
 const claimPathsIn = ({ realms }: PolicyDocument): readonly string[] =>
@@ -106,13 +61,12 @@ export class AccessRequests {
     this.#options = options;
   }
 
-  /** The command for the log, or a refusal if any server may be too old for it. An unreachable server may have any version. */
+  /** The command for the log, or a refusal if any server may be too old for it. */
   check(request: AccessChangeRequest): { readonly command: AccessCommand } | { readonly failure: Failure } {
-    const versionProblem =
-      possiblyOlderMemberProblem(this.#options, this.#requiredVersion(request)) ??
-      this.#claimPathProblem(request);
-    if (versionProblem !== undefined) return { failure: { code: 'ACCESS_REFUSED', message: versionProblem } };
-    return { command: commandOf(request) };
+    const message = this.#claimPathProblem(request);
+    return message === undefined
+      ? { command: commandOf(request) }
+      : { failure: { code: 'ACCESS_REFUSED', message } };
   }
 
   /** 0.5 speaks the same peer protocol, so only the release in a member's status tells whether it reads paths. */
@@ -134,46 +88,18 @@ export class AccessRequests {
     return undefined;
   }
 
-  /** The peer protocol version that all servers need for this request. */
-  #requiredVersion(request: AccessChangeRequest): number {
-    if (request.kind !== 'acl_apply') return peerProtocolVersionLeast;
-    // `byServer` (applied in a server's own shell) skips the permission check. An older server would still check, refuse the command, and
-    // then have other policies than the rest.
-    const baseVersion = request.byServer === true ? policyChecksSince : peerProtocolVersionLeast;
-    const newDocument = documentOf(request.document);
-    const currentDocument = this.#options.store().access?.policies?.document;
-    // If the present document uses a feature already, every member of the cluster knows it.
-    const newlyUsed = versionedFeatures.filter(
-      ({ isUsedBy }) =>
-        isUsedBy(newDocument) && (currentDocument === undefined || !isUsedBy(currentDocument)),
-    );
-    return Math.max(baseVersion, ...newlyUsed.map(({ since }) => since));
-  }
-
-  /**
-   * The author of a write, and those of its keys that store their author. Undefined if it has no such keys, or a connected server is too old.
-   *
-   * An old server that is down does no harm: it later skips the field, and as leader it treats the author's claims as unknown.
-   */
+  /** The author of a write, and those of its keys that store their author. Undefined if it has no such keys. */
   authorship(author: string, operations: readonly Operation[]): Authorship | undefined {
     const keys = operations.map(({ key }) => key).filter(keepsAuthor);
-    if (keys.length === 0 || this.#hasConnectedServerOlderThan(authorsSince)) return undefined;
+    if (keys.length === 0) return undefined;
     return { author, keys };
   }
 
-  /**
-   * The events that a write records. Undefined if there are none, or a connected server is too old.
-   *
-   * An old server that is down does no harm: it will lack these events, but nothing else in the state depends on them.
-   */
+  /** The events that a write records. Undefined if there are none. */
   writeEvents(principal: string, operations: readonly Operation[]): WriteEvents | undefined {
     const notes = eventNotesOf(principal, operations);
-    if (notes === undefined || this.#hasConnectedServerOlderThan(eventsSince)) return undefined;
+    if (notes === undefined) return undefined;
     return { lastNumber: this.#options.store().lastEvent, notes };
-  }
-
-  #hasConnectedServerOlderThan(version: number): boolean {
-    return knownOlderMemberProblem(this.#options, version) !== undefined;
   }
 
   /** The answer to `acl_get`. Until policies are applied, it has revision 0, an empty document, and this server's policy file. */

@@ -160,15 +160,12 @@ export class Commands {
     return pending;
   }
 
-  /** The sessions and principals of the own writes that have no result yet. */
-  pendingWriters(): { readonly sessions: Set<string>; readonly principals: Set<string> } {
-    const [sessions, principals] = [new Set<string>(), new Set<string>()];
-    for (const { command } of this.#pending.values()) {
-      if (command.kind !== 'write') continue;
-      sessions.add(command.session);
-      principals.add(command.principal);
-    }
-    return { sessions, principals };
+  /** The sessions of the own writes that have no result yet. */
+  writingSessions(): ReadonlySet<string> {
+    const sessions = new Set<string>();
+    for (const { command } of this.#pending.values())
+      if (command.kind === 'write') sessions.add(command.session);
+    return sessions;
   }
 
   /** The most that the own commands without a result can add to the store's size. */

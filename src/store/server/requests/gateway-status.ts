@@ -6,14 +6,8 @@ export interface GatewayStatusOptions {
   readonly store: () => Store;
   readonly identity: () => ServerIdentity;
   readonly redirectReason: () => LocalStatus['redirectReason'];
-  /** Returns undefined unless this server leads. Its `olderMember` describes a server that runs an older version, if there is one. */
   readonly leading: () => LocalStatus['leading'];
 }
-
-const isSameLeadership = (one: LocalStatus['leading'], other: LocalStatus['leading']): boolean => {
-  if (one === undefined || other === undefined) return one === other;
-  return one.olderMember === other.olderMember;
-};
 
 export class GatewayStatus {
   readonly #options: GatewayStatusOptions;
@@ -44,7 +38,7 @@ export class GatewayStatus {
     const isUnchanged =
       reported?.revision === status.revision &&
       reported.redirectReason === status.redirectReason &&
-      isSameLeadership(reported.leading, status.leading) &&
+      reported.leading === status.leading &&
       reported.identity.epoch === epoch &&
       reported.identity.foundingId === foundingId &&
       reported.identity.endpoints.length === endpoints.length &&

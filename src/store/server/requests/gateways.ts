@@ -98,7 +98,6 @@ export class Gateways {
       subjectOf: ({ gateway, request }) => this.#requests.session(gateway, request.connection)?.subject,
       submitCommand: (command, waiter) => this.#submitCommand(command, waiter),
       dispatch: (inFlight) => this.#dispatch(inFlight),
-      answerLater: (inFlight, body) => this.answerLater(inFlight, body),
     });
     this.#statuses = new GatewayStatus(options);
     this.#localReads = new LocalReads(options, this.#requests, {

@@ -1,17 +1,12 @@
 /**
  * Asks the servers whether they can use new policies, before these go into the log. Each server reads its own revocation lists, so only
- * that server can tell. A server that is too old for such checks is assumed to agree. All reachable servers must agree, and they must
+ * that server can tell. All reachable servers must agree, and they must
  * be a majority.
  *
  * A `PolicyTrial` holds the policies to check.
  */
 import type { Failure } from '../../../protocol/index.ts';
-import {
-  policyChecksSince,
-  type PolicyAnswer,
-  type PolicyQuestion,
-  type PolicyTrial,
-} from '../../peers/index.ts';
+import { type PolicyAnswer, type PolicyQuestion, type PolicyTrial } from '../../peers/index.ts';
 import type { Membership } from '../members/membership.ts';
 import type { Outgoing } from '../outgoing.ts';
 import type { InFlight } from './in-flight.ts';
@@ -23,7 +18,7 @@ const askAgainMs = 2000;
 
 export interface PolicyChecksOptions {
   readonly self: number;
-  readonly membership: Pick<Membership, 'versionOf' | 'isReachable' | 'isMajority' | 'directory'>;
+  readonly membership: Pick<Membership, 'isReachable' | 'isMajority' | 'directory'>;
   readonly outgoing: Pick<Outgoing, 'askAboutPolicies' | 'answerAboutPolicies'>;
   readonly nowMs: () => number;
   /** Calls `done` with the reason why this server cannot use the policies, if there is one. */
@@ -115,7 +110,7 @@ export class PolicyChecks {
       this.#checks.delete(id);
       return;
     }
-    const agrees = (member: number): boolean => check.confirmed.has(member) || this.#isTooOldToAsk(member);
+    const agrees = (member: number): boolean => check.confirmed.has(member);
     const awaitedMembers = membership.directory.current
       .map((member) => member.id)
       .filter((member) => membership.isReachable(member) && !agrees(member));
@@ -124,12 +119,6 @@ export class PolicyChecks {
     if (hasSucceeded) this.#finish(id, check, /* failure */ undefined);
     else if (nowMs() >= check.deadlineMs) this.#finish(id, check, this.#timeoutFailure(awaitedMembers));
     else this.#askIfDue(id, check, awaitedMembers);
-  }
-
-  /** `policyChecksSince` is the first protocol version with these checks. */
-  #isTooOldToAsk(member: number): boolean {
-    const version = this.#options.membership.versionOf(member);
-    return version !== undefined && version < policyChecksSince;
   }
 
   #timeoutFailure(awaitedMembers: readonly number[]): Failure {

@@ -2,7 +2,7 @@
  * Lists the open awaits of the whole cluster. The server queries the members in the order of their ids until the page is full, and
  * reports those that do not answer.
  */
-import { waitsSince, type WaitsAnswer, type WaitsQuestion } from '../../peers/index.ts';
+import { type WaitsAnswer, type WaitsQuestion } from '../../peers/index.ts';
 import { limits } from '../../../protocol/index.ts';
 import type { AnswerBody, OpenAwait, RequestOf, SilentServer } from '../../../protocol/index.ts';
 import type { Membership } from '../members/membership.ts';
@@ -17,7 +17,7 @@ export interface WaitsRequestsOptions {
   readonly self: number;
   /** Lists this server's awaits. */
   readonly own: OwnAwaits;
-  readonly membership: Pick<Membership, 'versionOf' | 'isReachable' | 'directory'>;
+  readonly membership: Pick<Membership, 'isReachable' | 'directory'>;
   readonly outgoing: Pick<Outgoing, 'askForWaits' | 'tellWaits'>;
   readonly nowMs: () => number;
   readonly answer: (inFlight: InFlight, body: AnswerBody) => void;
@@ -43,7 +43,6 @@ interface PendingQuery {
 /** The cursor that asks a member for its awaits from the first one on. */
 const fromStart = '';
 
-const tooOldReason = 'it runs a version that cannot list waits: upgrade it';
 const unreachableReason = 'it is unreachable from the server that received the request';
 const timedOutReason = `it did not answer within ${answerMsMax / 1000} s`;
 
@@ -102,9 +101,6 @@ export class WaitsRequests {
       // The callback runs in a later iteration, after the query has been registered below.
       own.ask(question, (found) => this.#addAnswer(id, found));
     } else {
-      const protocolVersion = membership.versionOf(member);
-      const isTooOld = protocolVersion !== undefined && protocolVersion < waitsSince;
-      if (isTooOld) return this.#skipMember(page, member, tooOldReason);
       const wasSent = membership.isReachable(member) && outgoing.askForWaits(member, { id, ...question });
       if (!wasSent) return this.#skipMember(page, member, unreachableReason);
     }

@@ -3,15 +3,12 @@
  *
  * - The size limit and the policy file's quotas are this server's settings. They go into the command, so all servers decide alike.
  * - A write that the gateway denies, or that would expose a secret, goes to the log as its refusal alone. Its values reach no disk.
- *
- * Older servers cannot read such commands. While one is a member, this server checks the limits itself, and answers a refusal at once.
  */
 import type { Failure, Operation } from '../../../protocol/index.ts';
 import { isNeededForOrders } from '../../../protocol/keys/index.ts';
 import { parsePrincipal, type Principal, type ScopeLimits } from '../../../protocol/scopes/index.ts';
 import { growthBytesMaxOf } from '../../state/index.ts';
 import type { CommandBody, Quotas, Store, Subject, WriteAnswer, WriteLimits } from '../../state/index.ts';
-import type { ClusterVersion } from '../members/cluster-version.ts';
 import type { GatewayRequest } from '../port.ts';
 import type { SizeLimit } from '../state/size-limit.ts';
 import type { AccessRequests } from './access-requests.ts';
@@ -30,7 +27,6 @@ export interface WritesOptions {
   readonly reads: Reads;
   readonly access: AccessRequests;
   readonly sizeLimit: SizeLimit;
-  readonly clusterVersion: ClusterVersion;
   readonly fileLimits: ((principal: Principal) => ScopeLimits) | undefined;
   readonly schedule: () => void;
 }
@@ -40,11 +36,10 @@ export interface WritesOwner {
   readonly subjectOf: (inFlight: InFlight) => Subject | undefined;
   readonly submitCommand: (command: CommandBody, waiter: InFlight) => void;
   readonly dispatch: (inFlight: InFlight) => void;
-  readonly answerLater: (inFlight: InFlight, answer: WriteAnswer) => void;
 }
 
 /**
- * A write that seems to expose a secret, or may exceed a limit that the log cannot check. It is judged once the state has all writes before
+ * A write that seems to expose a secret. It is judged once the state has all writes before
  * it: those of its session, and those that were acknowledged anywhere. The session's later requests wait behind it.
  */
 interface Suspect {
@@ -62,8 +57,6 @@ export class Writes {
   readonly #options: WritesOptions;
   readonly #owner: WritesOwner;
   readonly #suspectsBySession = new Map<string, Suspect>();
-  /** The principals of suspects that wait for a check of their limits. Their other writes must not overtake those for ever. */
-  readonly #waitingPrincipals = new Set<string>();
   /** Null if the subject has none. */
   readonly #fileQuotas = new WeakMap<Subject, Quotas | null>();
 
@@ -80,10 +73,8 @@ export class Writes {
   }
 
   add(inFlight: InFlight, request: Write): void {
-    const limits = this.#limitsFor(inFlight, request);
     if (request.refusal !== undefined) this.#refuse(inFlight, request, request.refusal);
-    else if (this.#protectionFailure(request) === undefined && !this.#needsLimitCheck(request, limits))
-      this.#submit(inFlight, request, limits);
+    else if (this.#protectionFailure(request) === undefined) this.#submit(inFlight, request);
     else {
       this.#suspectsBySession.set(request.session, {
         inFlight,
@@ -105,50 +96,19 @@ export class Writes {
   /** Judges the suspects that need not wait any longer. Call it at the end of each iteration. */
   advance(): void {
     if (this.#suspectsBySession.size === 0) return;
-    this.#waitingPrincipals.clear();
     const released: InFlight[][] = [];
-    const writers = this.#options.commands.pendingWriters();
+    const writing = this.#options.commands.writingSessions();
     for (const [session, { inFlight, write, isStateCurrent, behind }] of this.#suspectsBySession) {
       if (!inFlight.isFinished) {
-        if (!isStateCurrent || writers.sessions.has(session)) continue;
-        if (!this.#judge(inFlight, write, writers.principals)) continue;
+        if (!isStateCurrent || writing.has(session)) continue;
+        const failure = this.#protectionFailure(write);
+        if (failure === undefined) this.#submit(inFlight, write);
+        else this.#refuse(inFlight, write, failure);
       }
       this.#suspectsBySession.delete(session);
       released.push(behind);
     }
     for (const next of released.flat()) if (!next.isFinished) this.#owner.dispatch(next);
-  }
-
-  /** Submits or refuses a suspect, or returns false if it must wait longer. `writing` has the principals with unapplied writes. */
-  #judge(inFlight: InFlight, write: Write, writing: Set<string>): boolean {
-    const { store, clusterMs, sizeLimit, commands } = this.#options;
-    const limits = this.#limitsFor(inFlight, write);
-    let failure = this.#protectionFailure(write);
-    if (failure === undefined && limits !== undefined && this.#needsLimitCheck(write, limits)) {
-      // The check sees only the applied state.
-      if (writing.has(write.principal) || !sizeLimit.isNegligible(commands.growthBytesMax)) {
-        this.#waitingPrincipals.add(write.principal);
-        return false;
-      }
-      failure = store().limitFailure(write, limits, clusterMs());
-    }
-    if (failure === undefined) {
-      this.#submit(inFlight, write, limits);
-      writing.add(write.principal);
-    } else this.#refuse(inFlight, write, failure);
-    return true;
-  }
-
-  /** False if the log checks the limits, or if the write fits them whatever this server's unapplied writes do. */
-  #needsLimitCheck({ principal, operations }: Write, limits: WriteLimits | undefined): boolean {
-    const { store, clusterVersion, sizeLimit, commands } = this.#options;
-    if (limits === undefined || clusterVersion.canLogDecide) return false;
-    const bytes = commands.growthBytesMax + growthBytesMaxOf(operations);
-    return (
-      this.#waitingPrincipals.has(principal) ||
-      !sizeLimit.isNegligible(bytes) ||
-      !store().hasRoomForAny(principal, limits, bytes)
-    );
   }
 
   /**
@@ -165,15 +125,13 @@ export class Writes {
 
   #refuse(inFlight: InFlight, write: Write, refusal: Failure): void {
     const { session, principal, sequence, answeredBelow } = write;
-    if (this.#options.clusterVersion.canLogDecide)
-      this.#owner.submitCommand(
-        { kind: 'write', session, principal, sequence, answeredBelow, operations: [], refusal },
-        inFlight,
-      );
-    else this.#owner.answerLater(inFlight, this.answerOfRefused(write, { kind: 'failed', failure: refusal }));
+    this.#owner.submitCommand(
+      { kind: 'write', session, principal, sequence, answeredBelow, operations: [], refusal },
+      inFlight,
+    );
   }
 
-  #submit(inFlight: InFlight, write: Write, limits: WriteLimits | undefined): void {
+  #submit(inFlight: InFlight, write: Write): void {
     const { session, principal, sequence, answeredBelow, operations, author } = write;
     const { access } = this.#options;
     let command: WriteCommand = { kind: 'write', session, principal, sequence, answeredBelow, operations };
@@ -182,9 +140,10 @@ export class Writes {
     if (authorship !== undefined) command = { ...command, authorship };
     const events = access.writeEvents(principal, operations);
     if (events !== undefined) command = { ...command, events };
-    if (limits !== undefined && this.#options.clusterVersion.canLogDecide) command = { ...command, limits };
+    const limits = this.#limitsFor(inFlight, write);
+    if (limits !== undefined) command = { ...command, limits };
     const { byServer } = write;
-    if ((byServer ?? operations.some(endsAnyTtl)) && this.#options.clusterVersion.canReadRevisedWrites)
+    if (byServer ?? operations.some(endsAnyTtl))
       command = { ...command, isRevised: true, ...(byServer && { byServer }) };
     this.#owner.submitCommand(command, inFlight);
   }

@@ -4,13 +4,11 @@
  */
 import { isKeptWhenExpired } from '../../../protocol/keys/index.ts';
 import type { Store } from '../../state/index.ts';
-import type { ClusterVersion } from '../members/cluster-version.ts';
 import type { Commands } from '../requests/commands.ts';
 import type { SizeLimit } from './size-limit.ts';
 
 export interface EvictionOptions {
   readonly sizeLimit: SizeLimit;
-  readonly clusterVersion: ClusterVersion;
   readonly commands: Commands;
   /** Asks for another iteration. */
   readonly schedule: () => void;
@@ -29,9 +27,9 @@ export class Eviction {
 
   /** Examines one page of keys. Call it after each iteration of the leader. */
   advance(store: Store): void {
-    const { sizeLimit, clusterVersion, commands, schedule } = this.#options;
+    const { sizeLimit, commands, schedule } = this.#options;
     if (!sizeLimit.isNear(0) || this.#examinedUpTo >= store.revision) return;
-    if (commands.isPending(this.#commandNumber) || !clusterVersion.canLogDecide) return;
+    if (commands.isPending(this.#commandNumber)) return;
     const page = store.expiredAfter(this.#examinedUpTo);
     this.#examinedUpTo = page.upTo;
     const keys = page.keys.filter((key) => !isKeptWhenExpired(key));

@@ -7,8 +7,6 @@ import type { Logger } from '../environment.ts';
 const nearShare = 0.5;
 /** A server does not see the unapplied writes of the others, so it counts its own for this many servers. */
 const serversMax = 8;
-/** A server that checks writes itself ignores its unapplied ones up to this share. */
-const negligibleShare = 1 / 64;
 const warningShare = 0.7;
 const namedHolders = 3;
 
@@ -61,10 +59,6 @@ export class SizeLimit {
     this.#largestHolders =
       usage.sizeBytes >= warningShare * this.#limitBytes ? usage.largest(namedHolders) : [];
     if (!hasWarned) for (const warning of this.warnings) logger.warn({}, warning);
-  }
-
-  isNegligible(unappliedBytes: number): boolean {
-    return unappliedBytes <= negligibleShare * this.#limitBytes;
   }
 
   /** `unappliedBytes` is the most that this server's unapplied writes can add. */

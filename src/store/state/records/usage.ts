@@ -42,7 +42,7 @@ export const sizeOfFuture = (future: Future | undefined): number =>
   sizeOf(keysOf(future), pendingOf(future), storedBytesOf(future));
 
 /** The most that an operation adds besides its value. */
-export const operationBytesMax = sizeOf(1, 1, 0);
+const operationBytesMax = sizeOf(1, 1, 0);
 
 /** The most that the operations can add to the store's size. */
 export const growthBytesMaxOf = (operations: readonly Operation[]): number => {

@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest';
 import {
   planView,
   unknownResultProblem,
-  writePlanRun,
   type PlanRun,
   type Step,
 } from '../../../../src/orchestration/plans/index.ts';
@@ -106,12 +105,6 @@ describe('a dry run', () => {
     const run = runOf(planOf({ ...role, noop: true }, ...users));
     expect(unknownResultProblem(run)).toContain('remove noop from role');
     expect(outcomesOf(play(run)).slice(1)).toEqual(['failed', 'failed', 'failed']);
-  });
-
-  test('waits for a newer server only if it has an unknown result', () => {
-    const requires = (source: Step, noop: boolean): boolean =>
-      Buffer.from(writePlanRun(runOf(planOf(source, ...users), { noop }))).includes('unknown_results');
-    expect([requires(role, true), requires(role, false)]).toEqual([true, false]);
   });
 });
 

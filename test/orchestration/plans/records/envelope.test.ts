@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { decide, readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/index.ts';
 import type { PlanRun, Step } from '../../../../src/orchestration/plans/index.ts';
 import { LongNumber } from '../../../../src/orchestration/plans/parameters/parameter-values.ts';
+import { inEnvelope } from '../../../../src/orchestration/plans/records/envelope.ts';
 import { planOf, runOf, stepOf } from '../engine/support/plans.ts';
 
 const withStep = (fields: Partial<Step>): PlanRun => runOf(planOf(stepOf('first'), stepOf('web', fields)));
@@ -20,7 +21,12 @@ const sections = [{ kind: 'class', name: 'a', parameters: {} }] as const;
 const rule = { users: [], roles: [], count: 2, requesterMayAnswer: false };
 const signedPlan = { place: { digest, parts: 1, secret: 's' }, step: 'web', parameters: {} };
 
-/** Released servers go by the prefix, so none may change. */
+/** As releases up to 0.5 have stored a run. */
+const enveloped = (run: PlanRun, requires: string, prefix: string): string => {
+  const envelope = inEnvelope(run.plan, '', [requires]);
+  return JSON.stringify({ ...envelope, plan: { ...envelope.plan, description: prefix + storedText(run) } });
+};
+
 const cases: readonly (readonly [requires: string, prefix: string, run: PlanRun])[] = [
   ['only_compile', '', withWork({ kind: 'agent', tags: [], onlyCompile: true })],
   ['programs', '', withWork(command)],
@@ -57,9 +63,7 @@ const cases: readonly (readonly [requires: string, prefix: string, run: PlanRun]
 test.each(cases)(
   'a run that requires %s has the prefix %j, and is read with or without the list',
   (requires, prefix, run) => {
-    const stored = storedText(run);
-    expect(stored).toContain(`"description":"${prefix}{`);
-    expect(stored).toContain(` It requires: ${requires}"`);
+    const stored = enveloped(run, requires, prefix);
     for (const text of [stored, stored.replace(` It requires: ${requires}`, '')])
       expect(readPlanRun(Buffer.from(text))).toEqual({ ok: true, value: run });
   },
@@ -67,11 +71,7 @@ test.each(cases)(
 
 /** As a later release would write it. */
 const laterEnvelope = (requires: string): Uint8Array =>
-  Buffer.from(
-    storedText(withWork(command))
-      .replace('"description":"{', '"description":"run:{')
-      .replace('requires: programs', `requires: ${requires}`),
-  );
+  Buffer.from(enveloped(withWork(command), requires, 'run:'));
 
 test('the newest form is opened if all its features are known', () => {
   expect(readPlanRun(laterEnvelope('programs, turns'))).toEqual({ ok: true, value: withWork(command) });
@@ -96,7 +96,7 @@ test.each(['programs, teleport', 'constructor'])(
 );
 
 test('a run that an older command has resumed without opening it does not start over', () => {
-  const envelope = JSON.parse(storedText(withWork(command))) as PlanRun;
+  const envelope = JSON.parse(enveloped(withWork(command), 'programs', '')) as PlanRun;
   const resumed = { ...envelope, resumes: { run: 'r0', done: { web: ['web1'] } } };
   expect(readPlanRun(Buffer.from(JSON.stringify(resumed)))).toEqual({
     ok: false,

@@ -92,38 +92,6 @@ describe('the record of a run', () => {
     expect(readPlanResult(writePlanResult(result))).toEqual({ ok: true, value: result });
   });
 
-  test('is stored in an envelope only if it requires a newer feature', () => {
-    const stored: unknown = JSON.parse(new TextDecoder().decode(writePlanRun(run)));
-    const question = {
-      name: 'newer_servers',
-      line: 0,
-      work: { kind: 'approve', text: expect.stringContaining('Do not answer') },
-      targets: [],
-      require: [],
-      after: [],
-      when: [],
-      tries: 1,
-      trySleepMs: 0,
-      timeoutMs: 3_600_000,
-      beginWithinMs: 3_600_000,
-      noop: false,
-      catchErrors: false,
-    };
-    const plan = {
-      name: 'release',
-      description: JSON.stringify(run),
-      steps: [question],
-      timeoutMs: 3_600_000,
-    };
-    expect(stored).toEqual({ plan, noop: false, skip: [] });
-    const old = { ...run, plan: { ...run.plan, steps: [{ ...ask, after: [], when: [] }] }, skip: [] };
-    expect(JSON.parse(new TextDecoder().decode(writePlanRun(old)))).toEqual(old);
-    const when = [{ steps: ['a', 'b'], is: 'failed' } as const];
-    const asked = ['a', 'b'].map((name) => ({ ...ask, name, after: [], when: [], catchErrors: true }));
-    const asking = { ...old, plan: { ...old.plan, steps: [...asked, { ...ask, after: [], when }] } };
-    expect(new TextDecoder().decode(writePlanRun(asking))).toContain('newer_servers');
-  });
-
   test('may have fields of later versions only in a result', () => {
     expect(problemOf({ ...run, mood: 1 })).toBe(
       'the run has an unknown field "mood"; valid fields are plan, noop, skip, beside, resumes, requesters, untilMs, publication',

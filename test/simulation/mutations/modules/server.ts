@@ -203,15 +203,6 @@ export const serverMutations: readonly Mutation[] = [
     needs: ['hoarding'],
   },
   {
-    name: 'no-size-limit-beside-older-servers',
-    rule: 'The size limit also holds during an upgrade.',
-    file: 'store/server/requests/writes.ts',
-    find: 'failure = store().limitFailure(write, limits, clusterMs());',
-    replace: '',
-    liveness: true,
-    needs: ['hoarding', 'peerVersion'],
-  },
-  {
     name: 'writes-pass-a-suspect',
     rule: 'While a write waits for the check of sensitive values, the later writes of its session wait too.',
     file: 'store/server/requests/writes.ts',

@@ -189,8 +189,6 @@ export const describeMember = (id: number, name = `server-${id}`): MemberDescrip
 });
 
 export interface ServerClusterOptions {
-  /** The protocol version that each server sees its peers speak. */
-  readonly peerVersion?: number;
   /** The release that each server reports, by its id. */
   readonly releases?: Readonly<Record<number, string>>;
   readonly servers: number;
@@ -232,8 +230,6 @@ export class ServerCluster {
 
   static async start(options: ServerClusterOptions): Promise<ServerCluster> {
     const cluster = new ServerCluster(options);
-    if (options.peerVersion !== undefined)
-      for (const id of cluster.ids) cluster.network.versions.set(id, options.peerVersion);
     for (const id of cluster.ids) await cluster.start(id);
     await cluster.time.until('there is a leader', () => cluster.leader !== undefined);
     return cluster;

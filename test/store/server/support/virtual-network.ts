@@ -53,8 +53,6 @@ export class VirtualNetwork {
   /** The reasons of all refusals between servers, in order. */
   readonly refusals: string[] = [];
   readonly #lost = new Map<string, (batch: PeerBatch) => boolean>();
-  /** The versions of older servers, by member. The others have the present one. */
-  readonly versions = new Map<number, number>();
   delayMs = 1;
   /** The bandwidth of each link, for entries and forwarded commands. */
   bytesPerSecond = Infinity;
@@ -90,8 +88,7 @@ export class VirtualNetwork {
     if (obstacle === undefined) {
       if (side.up.has(to)) return;
       side.up.add(to);
-      const tell = (): void =>
-        side.events?.connected(to as MemberId, this.versions.get(to) ?? peerProtocolVersion);
+      const tell = (): void => side.events?.connected(to as MemberId, peerProtocolVersion);
       if (this.tellAfterMs === 0) tell();
       else this.#time.after(this.tellAfterMs, tell);
       return;
