@@ -8,6 +8,7 @@
  * `send`. The session is also on disk, so that a restarted relay can resend a write without applying it twice.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { backoffMs } from '../lib/waiting/index.ts';
 import { IdentityRefusedError } from '../client/index.ts';
 import type { Client, ClientOptions, ClientState, SeenStore, WriteOptions } from '../client/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
@@ -86,18 +87,17 @@ export type Connected = Extract<ClientState, { kind: 'connected' }>['server'];
  * in case that clock is slow. A longer interval would therefore make cached values expire earlier.
  */
 const clockSyncMs = 60_000;
-/** The bounds of the exponential backoff before a closed client is replaced. */
-const replaceDelayMsMin = 1_000;
-const replaceDelayMsMax = 60_000;
+/** The wait before a closed client is replaced. */
+const replaceBackoff = { baseMs: 1_000, capMs: 60_000 };
 /**
  * If a policy allows a principal only one connection, another process can displace this relay. That may be a user's single
  * command, so the relay reconnects with exponential backoff. It gives up after `takeoversMax` attempts, so that two daemons do not
  * displace each other for ever.
  */
-const takeoverBackoffMs = 60_000;
+const takeoverBackoff = { baseMs: 60_000, capMs: Infinity };
 const takeoversMax = 5;
 /** After this long without a takeover the count is reset, since a rival daemon would have reconnected by then. */
-const takeoverResetMs = takeoverBackoffMs * 2 ** takeoversMax;
+const takeoverResetMs = backoffMs(takeoverBackoff, takeoversMax);
 
 // The names of records in the state directory. The anchor is the last reading of cluster time.
 const sessionName = 'session';
@@ -399,10 +399,7 @@ export class Uplink {
       this.#onTakeover(error);
       return;
     }
-    const waitMs = Math.min(
-      replaceDelayMsMax,
-      replaceDelayMsMin * 2 ** Math.min(this.#clientReplacements, 10),
-    );
+    const waitMs = backoffMs(replaceBackoff, this.#clientReplacements);
     this.#clientReplacements += 1;
     this.#logger.warn({ problem: error.message, retryInMs: waitMs }, 'the servers refused this relay');
     this.#cancelReplacement = this.#timers.after(waitMs, () => this.#createClient());
@@ -419,7 +416,7 @@ export class Uplink {
       );
       return;
     }
-    const waitMs = takeoverBackoffMs * 2 ** this.#takeovers;
+    const waitMs = backoffMs(takeoverBackoff, this.#takeovers);
     this.#takeovers += 1;
     this.#logger.error(
       { problem: error.message, retryInMs: waitMs },

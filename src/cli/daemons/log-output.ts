@@ -6,14 +6,14 @@ import { constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 import process from 'node:process';
 import { isatty } from 'node:tty';
 import { Queue } from '../../lib/collections/index.ts';
+import { backoffMs } from '../../lib/waiting/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 
 /** Enough for the audit lines of 10,000 agents that reconnect. */
 export const bufferedBytesMax = 4 * 1024 * 1024;
 /** A pipe keeps a write of this size whole, even if other processes share it. */
 const atomicBytes = 4096;
-const retryMsMin = 5;
-const retryMsMax = 250;
+const retryBackoff = { baseMs: 5, capMs: 250 };
 const exitWaitMs = 1000;
 /** An exiting process cannot see a write in the thread pool finish. This pause keeps the last lines in order. */
 const poolWriteMs = 50;
@@ -41,7 +41,7 @@ export class LogOutput {
   /** The destination ends within a line. */
   #isLineIncomplete = false;
   #state: 'idle' | 'writing' | 'waiting' = 'idle';
-  #retryMs = retryMsMin;
+  #retries = 0;
   #dropped = 0;
   #unreported = 0;
   #onDropped: ((lines: number) => void) | undefined;
@@ -92,7 +92,8 @@ export class LogOutput {
       sleepSync(poolWriteMs);
       this.#advance(null, this.#chunk.length);
     }
-    while (this.#fillChunk() && performance.now() < endMs) if (!this.#writeNow()) sleepSync(retryMsMin);
+    while (this.#fillChunk() && performance.now() < endMs)
+      if (!this.#writeNow()) sleepSync(retryBackoff.baseMs);
   }
 
   #takeLine(): string {
@@ -152,14 +153,14 @@ export class LogOutput {
 
   #retryLater(): void {
     this.#state = 'waiting';
-    setTimeout(() => this.#drain(), this.#retryMs).unref();
-    this.#retryMs = Math.min(2 * this.#retryMs, retryMsMax);
+    setTimeout(() => this.#drain(), backoffMs(retryBackoff, this.#retries)).unref();
+    this.#retries += 1;
   }
 
   /** Applies the result of a write. Returns false if the destination is busy. */
   #advance(error: unknown, bytes: number): boolean {
     if (hasErrorCode(error, 'EAGAIN') || hasErrorCode(error, 'EBUSY')) return false;
-    this.#retryMs = retryMsMin;
+    this.#retries = 0;
     if (error === null) {
       if (bytes > 0) this.#isLineIncomplete = this.#chunk[bytes - 1] !== newline;
       this.#chunk = this.#chunk.subarray(bytes);

@@ -1,23 +1,23 @@
 /** When `futurestore sync` may run a command again. Times are by `performance.now()`. */
+import { backoffMs } from '../../lib/waiting/index.ts';
 
-const retryMsMin = 1_000;
-const retryMsMax = 60_000;
+const retryBackoff = { baseMs: 1_000, capMs: 60_000 };
 
 /** The growing pause after failures. */
 export class Retry {
-  #pauseMs = retryMsMin;
+  #failures = 0;
   atMs = 0;
 
   /** Returns the words for the user. */
   failed(): string {
-    const pauseMs = this.#pauseMs;
+    const pauseMs = backoffMs(retryBackoff, this.#failures);
     this.atMs = performance.now() + pauseMs;
-    this.#pauseMs = Math.min(2 * pauseMs, retryMsMax);
+    this.#failures += 1;
     return `retrying in ${pauseMs / 1000} s`;
   }
 
   succeeded(): void {
-    this.#pauseMs = retryMsMin;
+    this.#failures = 0;
     this.atMs = 0;
   }
 }

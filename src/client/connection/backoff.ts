@@ -1,11 +1,5 @@
 /** How long to wait before the next try. Full jitter: clients that failed together must not return together. */
-
-export interface Backoff {
-  /** The longest wait before the first retry. */
-  readonly baseMs: number;
-  /** The longest wait before any retry. */
-  readonly capMs: number;
-}
+import { backoffMs, type Backoff } from '../../lib/waiting/index.ts';
 
 /** A TLS handshake costs a server 2.7 ms, so 3,700 agents can return to one server within ten seconds. */
 export const reconnectBackoff: Backoff = { baseMs: 100, capMs: 10_000 };
@@ -14,11 +8,8 @@ export const reconnectBackoff: Backoff = { baseMs: 100, capMs: 10_000 };
 export const requestBackoff: Backoff = { baseMs: 50, capMs: 2_000 };
 
 /** `random` in [0, 1); `attempt` 0 for the first. */
-export function fullJitter(backoff: Backoff, attempt: number, random: number): number {
-  // Every cap is reached long before 2^30. The limit keeps the power finite.
-  const ceiling = Math.min(backoff.capMs, backoff.baseMs * 2 ** Math.min(attempt, 30));
-  return random * ceiling;
-}
+export const fullJitter = (backoff: Backoff, attempt: number, random: number): number =>
+  random * backoffMs(backoff, attempt);
 
 /**
  * The pause when servers have been refusing the client as too busy for `busyForMs`. That time is the only hint at the size of the crowd. A

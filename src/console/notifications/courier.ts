@@ -10,6 +10,7 @@
  */
 import { withAnySignal } from '../../lib/signals/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
+import { backoffMs } from '../../lib/waiting/index.ts';
 import type { Logger } from '../part.ts';
 import { Claim } from './claim.ts';
 import { queueNewNotifications } from './collect.ts';
@@ -65,14 +66,9 @@ interface CourierOptions {
 
 const roundIntervalMs = 1000;
 // A failure causes two delays, each with exponential backoff. The failed notification waits for its retry:
-const firstRetryMs = 5000;
-const retryMsMax = 3600 * 1000;
+const retryBackoff = { baseMs: 5000, capMs: 3600 * 1000 };
 // And all deliveries to the destination pause:
-const firstPauseMs = 1000;
-const pauseMsMax = 60_000;
-
-const backoffMs = (firstMs: number, failures: number, limitMs: number): number =>
-  Math.min(limitMs, firstMs * 2 ** Math.min(failures - 1, 30));
+const pauseBackoff = { baseMs: 1000, capMs: 60_000 };
 
 export class Courier {
   readonly #options: CourierOptions;
@@ -221,21 +217,21 @@ export class Courier {
     if (signal.aborted || stop.signal.aborted) return undefined;
     const { problem, retryAfterMs = 0, isFinal = false } = result;
     const nowMs = await client.clock({ timeoutMs });
-    const requestedDelayMs = Math.min(retryAfterMs, retryMsMax);
+    const requestedDelayMs = Math.min(retryAfterMs, retryBackoff.capMs);
     this.#pauseAfterFailure(nowMs, requestedDelayMs);
     if (isFinal || nowMs - queued.queuedAtMs >= notificationAgeMsMax) {
       this.#log('error', fields, `gave up a notification${isFinal ? '' : ' after three days'}: ${problem}`);
       return outbox.remove(queued);
     }
     const jitterFactor = 1 - random() / 4;
-    const waitMs = Math.max(requestedDelayMs, backoffMs(firstRetryMs, attempts, retryMsMax) * jitterFactor);
+    const waitMs = Math.max(requestedDelayMs, backoffMs(retryBackoff, attempts - 1) * jitterFactor);
     this.#log('warn', fields, `will retry a notification in ${Math.round(waitMs / 1000)} s: ${problem}`);
     return outbox.postpone({ ...queued, attempts, problem, dueAtMs: Math.round(nowMs + waitMs) });
   }
 
   #pauseAfterFailure(nowMs: number, requestedDelayMs: number): void {
     this.#failuresInARow += 1;
-    const pauseMs = backoffMs(firstPauseMs, this.#failuresInARow, pauseMsMax);
+    const pauseMs = backoffMs(pauseBackoff, this.#failuresInARow - 1);
     this.#pausedUntilMs = nowMs + Math.max(requestedDelayMs, pauseMs);
   }
 }

@@ -1,4 +1,5 @@
-/** Waits that an abort signal ends without an error. */
+/** Waits that an abort signal ends without an error, and how long to wait before a retry. */
+export { backoffMs, type Backoff } from './backoff.ts';
 
 export const whenAborted = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {

@@ -7,6 +7,7 @@
  * To claim an order is to declare its result, and to finish it is to resolve that result.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { backoffMs } from '../../lib/waiting/index.ts';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import type { Client } from '../../client/index.ts';
 import { nodeRecordKey, orderResultKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
@@ -54,8 +55,7 @@ interface PeriodicCheck {
 }
 
 const defaultNodesEveryMs = 60_000;
-const retryMsMin = 1_000;
-const retryMsMax = 60_000;
+const retryBackoff = { baseMs: 1_000, capMs: 60_000 };
 /** How often to look for overdue orders between polls. Once an order is a minute overdue, the orchestrator ends it and blames the node. */
 const dueCheckMs = 2_000;
 /** The pause before claiming, so that a burst of orders is handled at once. */
@@ -133,20 +133,20 @@ export class Bridge {
   /** Repeats a check until the signal aborts. While PuppetDB fails, it backs off exponentially, and logs a repeated error only once. */
   async #poll(signal: AbortSignal, { check, everyMs, isDueEarly }: PeriodicCheck): Promise<never> {
     const { logger } = this.#options;
-    let retryMs = retryMsMin;
+    let failures = 0;
     let lastProblem: string | undefined;
     for (;;) {
       let waitMs = everyMs;
       try {
         await check();
-        retryMs = retryMsMin;
+        failures = 0;
         lastProblem = undefined;
       } catch (error) {
         if (!(error instanceof PuppetDbError)) throw error;
-        if (error.message !== lastProblem) logger.warn({ retryMs }, error.message);
+        waitMs = backoffMs(retryBackoff, failures);
+        failures += 1;
+        if (error.message !== lastProblem) logger.warn({ retryMs: waitMs }, error.message);
         lastProblem = error.message;
-        waitMs = retryMs;
-        retryMs = Math.min(retryMs * 2, retryMsMax);
       }
       while (waitMs > dueCheckMs) {
         await sleep(dueCheckMs, undefined, { signal });

@@ -3,6 +3,7 @@
  * status. `uplink` is the relay's connection to the servers.
  */
 import { dayMs } from '../../lib/values/index.ts';
+import { backoffMs } from '../../lib/waiting/index.ts';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import { recordContentType, writeNodeRecord } from '../../orchestration/plans/index.ts';
 import type { NodeRecord } from '../../orchestration/plans/index.ts';
@@ -112,7 +113,7 @@ const keepWritten = async (
   const forceRewrite = (): void => {
     lastWrittenJson = undefined;
   };
-  let pauseMs = firstRetryMs;
+  let failures = 0;
   const timerFired = new Notifier();
   const renew = (): void => {
     forceRewrite();
@@ -141,12 +142,12 @@ const keepWritten = async (
     lossesAtLastWrite = lossCount(uplink, losses);
     const { state } = await writeWithinTtlMax(write, operation);
     if (state === 'failed') {
-      await timers.sleep(pauseMs, signal);
       // Back off, because outdated policies refuse the key to all nodes, and each refusal is written to the audit log.
-      pauseMs = Math.min(2 * pauseMs, pauseMaxMs);
+      await timers.sleep(backoffMs({ baseMs: firstRetryMs, capMs: pauseMaxMs }, failures), signal);
+      failures += 1;
     } else {
       lastWrittenJson = JSON.stringify(operation);
-      pauseMs = firstRetryMs;
+      failures = 0;
     }
   }
 };
@@ -165,7 +166,7 @@ export const maintainConnectionStatus = async (
     losses,
   }: Pick<RefreshOptions, 'firstRetryMs' | 'timers' | 'losses'> = {},
 ): Promise<never> => {
-  let pauseMs = firstRetryMs;
+  let failures = 0;
   let declaredInSession: string | undefined;
   let lossesAtLastWrite = lossCount(uplink, losses);
   const newSession = (): { readonly session: string; readonly principal: string } | undefined => {
@@ -180,11 +181,11 @@ export const maintainConnectionStatus = async (
     lossesAtLastWrite = lossCount(uplink, losses);
     const { state } = await write(declareOperation(connectionKey(nodeOf(principal)), { renew: true }));
     if (state === 'failed') {
-      await timers.sleep(pauseMs, signal);
-      pauseMs = Math.min(2 * pauseMs, pauseMaxMs);
+      await timers.sleep(backoffMs({ baseMs: firstRetryMs, capMs: pauseMaxMs }, failures), signal);
+      failures += 1;
     } else {
       declaredInSession = session;
-      pauseMs = firstRetryMs;
+      failures = 0;
     }
   }
 };

@@ -4,6 +4,7 @@
  */
 import type { TLSSocket } from 'node:tls';
 import { codeOf, errorMessage } from '../../lib/values/index.ts';
+import { backoffMs } from '../../lib/waiting/index.ts';
 import { dial, isConnectionRefused, TooOldPeerError } from './dialing.ts';
 import type { Dialed, LinkPurpose } from './dialing.ts';
 import { FrameAssembler, helloBytesMax } from './framing.ts';
@@ -302,7 +303,7 @@ export class OutgoingLink {
 
   #backoffMs(): number {
     const { reconnectMin, reconnectMax } = this.#times;
-    const highest = Math.min(reconnectMax, reconnectMin * 2 ** this.#attempts);
+    const highest = backoffMs({ baseMs: reconnectMin, capMs: reconnectMax }, this.#attempts);
     return reconnectMin + this.#options.random() * (highest - reconnectMin);
   }
 

@@ -1,6 +1,7 @@
 /** Saves a snapshot whenever the newest one is too old. The directory is the only state, so the schedule survives restarts. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../lib/values/index.ts';
+import { backoffMs } from '../../../lib/waiting/index.ts';
 import type { RunningMember } from '../../../store/index.ts';
 import type { BackupSettings, ServerConfiguration } from '../../configuration/server-configuration.ts';
 import { dataSinceMs } from '../data-marks.ts';
@@ -25,8 +26,7 @@ const leaderWaitMs = 1000;
 const nextNameMs = 1000;
 const pauseMsMin = 10_000;
 /** The first retry waits until the server has released the failed attempt's snapshot. The delay doubles with each further failure. */
-const retryMsFirst = 60_000;
-const retryMsMax = 3_600_000;
+const retryBackoff = { baseMs: 60_000, capMs: 3_600_000 };
 
 const messageWithAdvice = (error: unknown, directory: string): string => {
   const message = errorMessage(error);
@@ -116,7 +116,7 @@ export class Backups {
         failures = 0;
       } catch (error) {
         if (signal.aborted) return;
-        delayMs = Math.min(retryMsFirst * 2 ** failures, retryMsMax, this.#settings.everyMs);
+        delayMs = Math.min(backoffMs(retryBackoff, failures), this.#settings.everyMs);
         failures += 1;
         countFailure();
         this.#problem = messageWithAdvice(error, this.#settings.directory);

@@ -1,13 +1,13 @@
+import { backoffMs } from '../../../lib/waiting/index.ts';
 import type { Environment } from '../server-port.ts';
 
-const firstDelayMs = 1000;
-const delayMsMax = 60_000;
+const restartBackoff = { baseMs: 1000, capMs: 60_000 };
 const resetAfterMs = 600_000;
 
 /** Exponential backoff between restarts. It resets after ten minutes without a failure. */
 export class Backoff {
   readonly #environment: Pick<Environment, 'monotonicMs'>;
-  #delayMs = 0;
+  #attempt = 0;
   #failedAtMs = -Infinity;
 
   constructor(environment: Pick<Environment, 'monotonicMs'>) {
@@ -18,7 +18,7 @@ export class Backoff {
     const nowMs = this.#environment.monotonicMs();
     const isFirst = nowMs - this.#failedAtMs > resetAfterMs;
     this.#failedAtMs = nowMs;
-    this.#delayMs = isFirst ? firstDelayMs : Math.min(2 * this.#delayMs, delayMsMax);
-    return this.#delayMs;
+    this.#attempt = isFirst ? 0 : this.#attempt + 1;
+    return backoffMs(restartBackoff, this.#attempt);
   }
 }
