@@ -78,10 +78,12 @@ describe('the pages in Markdown', () => {
     expect(missing).toEqual([]);
   });
 
-  test("link only to what the Puppet module's archives have, if they are in them", ({ onTestFinished }) => {
+  test("link only to what the Puppet module's archives have, if they are in them", async ({
+    onTestFinished,
+  }) => {
     const directory = mkdtempSync(join(tmpdir(), 'futurestore-module-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
-    for (const [, input] of moduleArchives({ root, version: '1.2.3', modifiedSeconds: 0 }))
+    for (const [, input] of await moduleArchives({ root, version: '1.2.3', modifiedSeconds: 0 }))
       execFileSync('tar', ['-xzf', '-', '-C', directory], { input });
     const packed = pagesBelow(directory);
     for (const readme of ['README.md', 'futurestore-futurestore-1.2.3/README.md'])

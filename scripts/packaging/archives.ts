@@ -45,7 +45,10 @@ const filesAt = (build: Build, path: string, skipped: readonly string[]): readon
 };
 
 /** The Forge and `puppet module install` want the module in a directory of its own, a Puppetfile wants it without one. */
-export const moduleArchives = (build: Build, publicKey?: Uint8Array): readonly ReleaseFile[] => {
+export const moduleArchives = async (
+  build: Build,
+  publicKey?: Uint8Array,
+): Promise<readonly ReleaseFile[]> => {
   const { version, modifiedSeconds } = build;
   const [, ...own] = filesAt(build, 'puppet', ['puppet/examples', 'puppet/files']);
   const files = [
@@ -58,8 +61,8 @@ export const moduleArchives = (build: Build, publicKey?: Uint8Array): readonly R
   const title = `futurestore-futurestore-${version}`;
   const below = files.map((file) => ({ ...file, path: `${title}/${file.path}` }));
   return [
-    [`${title}.tar.gz`, gzipSync(tar([{ path: title, mode: 0o755 }, ...below], modifiedSeconds))],
-    [`futurestore-puppetfile-${version}.tar.gz`, gzipSync(tar(files, modifiedSeconds))],
+    [`${title}.tar.gz`, gzipSync(await tar([{ path: title, mode: 0o755 }, ...below], modifiedSeconds))],
+    [`futurestore-puppetfile-${version}.tar.gz`, gzipSync(await tar(files, modifiedSeconds))],
   ];
 };
 
@@ -75,9 +78,9 @@ export const npmFiles = (build: Build): readonly PackagedFile[] => {
 };
 
 /** `npm pack` cannot make this archive: it reads the version from package.json before it runs any script. */
-export const npmArchive = (build: Build): ReleaseFile => [
+export const npmArchive = async (build: Build): Promise<ReleaseFile> => [
   `futurestore-${build.version}.tgz`,
-  gzipSync(tar(npmFiles(build), build.modifiedSeconds, 'package/')),
+  gzipSync(await tar(npmFiles(build), build.modifiedSeconds, 'package/')),
 ];
 
 /** The client library alone, as `npm run pack:client` makes it. */

@@ -62,7 +62,7 @@ export const debOf = async (
     content: Buffer.from(content),
     mode,
   });
-  const control = tar(
+  const control = await tar(
     [
       text('control', controlOf(parts, architecture)),
       text('conffiles', configuration.join('')),
@@ -75,7 +75,7 @@ export const debOf = async (
   const members: readonly (readonly [string, Uint8Array])[] = [
     ['debian-binary', Buffer.from('2.0\n')],
     ['control.tar.gz', await compressed(control)],
-    ['data.tar.gz', await compressed(tar(files, modifiedSeconds, './'))],
+    ['data.tar.gz', await compressed(await tar(files, modifiedSeconds, './'))],
   ];
   const signature = sign?.(Buffer.concat(members.map(([, content]) => content)));
   return Buffer.concat([

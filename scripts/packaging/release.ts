@@ -84,8 +84,8 @@ export const writeRelease = async (release: Release): Promise<void> => {
     report?.(`${relative('.', join(output, path))}  ${megabytes(content.length)}`);
   };
   for (const archive of [
-    ...moduleArchives(release, signer?.publicKey),
-    npmArchive(release),
+    ...(await moduleArchives(release, signer?.publicKey)),
+    await npmArchive(release),
     clientArchive(release),
   ])
     write(...archive);

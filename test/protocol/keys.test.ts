@@ -164,7 +164,6 @@ describe('outside of protocol/keys', () => {
     'orchestration/waits/nearest-key.ts': 2,
     // Paths of files, and names in the relay's state directory.
     'cli/cluster/host-files.ts': 1,
-    'cli/cluster/tar.ts': 1,
     'cli/configuration/cgroup-limits.ts': 1,
     'cli/sync/directory-format.ts': 2,
     'orchestration/plans/check/catalog-order.ts': 2,

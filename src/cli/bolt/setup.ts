@@ -1,8 +1,8 @@
 /** `futurestore bolt setup`: changes a Bolt project's inventory, and links our module into the project for its inventory plugin. */
+import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { encodingProblem } from '../../lib/text/index.ts';
 import { boltProjectAt, boltProjectNear } from '../../orchestration/work/index.ts';
 import { warningPrinter } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
@@ -48,9 +48,8 @@ const findProject = (
 const readInventory = (file: string): string => {
   const bytes = fs.existsSync(file) ? fs.readFileSync(file) : Buffer.alloc(0);
   const text = bytes.toString();
-  if (bytes.includes(0)) throw new YamlEditError('is not UTF-8 text: save it as UTF-8');
-  const isValidUtf8 = Buffer.from(text).equals(bytes);
-  if (!isValidUtf8) throw new YamlEditError(encodingProblem(bytes));
+  // Bolt reads only UTF-8.
+  if (bytes.includes(0) || !isUtf8(bytes)) throw new YamlEditError('is not UTF-8 text: save it as UTF-8');
   // Ruby treats a lone CR as a line end, and our YAML library does not.
   if (/\r(?!\n)/.test(text))
     throw new YamlEditError('has lines that end with CR alone: save it with Unix line ends');

@@ -4,9 +4,9 @@ import type { Command } from 'commander';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
-import { dataFilesOf, findHost, restoredDataOf, settingsFilesOf } from './host-files.ts';
+import { dataFilesOf, findHost, restoredDataOf, settingsFilesOf, type HostFile } from './host-files.ts';
 import { PackedLists } from './packed-lists.ts';
-import { tarEnd, tarEntry } from './tar.ts';
+import { writeTar } from './tar.ts';
 
 interface HostFilesOptions {
   readonly dir: string;
@@ -47,10 +47,11 @@ const hostFiles = async (
     new Promise((done, fail) => {
       if (stdout.write(bytes, (error) => (error ? fail(error) : done())) !== false) done();
     });
-  for (const file of settings) if (!omitted.includes(file)) await write(tarEntry(file, file.modifiedSeconds));
-  if (options.withData === true && data !== undefined)
-    for (const file of dataFilesOf(data)) await write(tarEntry(file, file.modifiedSeconds));
-  await write(tarEnd);
+  function* files(): Generator<HostFile> {
+    yield* settings.filter((file) => !omitted.includes(file));
+    if (options.withData === true && data !== undefined) yield* dataFilesOf(data);
+  }
+  await writeTar(files(), write);
   packedLists.record(settings);
 };
 

@@ -1,4 +1,6 @@
-/** Writes tar archives (ustar) for a host's files, Debian packages and Puppet modules. */
+/** Writes tar archives for a host's files, Debian packages and Puppet modules. */
+import { createTarPacker } from 'modern-tar';
+
 export interface PackagedFile {
   /** Without a slash at the start. A directory has none at the end either. */
   readonly path: string;
@@ -13,62 +15,35 @@ export interface PackagedFile {
   readonly isConfiguration?: true;
 }
 
-const blockBytes = 512;
-const nameBytesMax = 100;
-const prefixBytesMax = 155;
-
-const octal = (value: number, length: number): string => `${value.toString(8).padStart(length - 1, '0')}\0`;
-
-/** A long path is cut at a slash. */
-const namesOf = (path: string): { readonly name: string; readonly prefix: string } => {
-  if (Buffer.byteLength(path) <= nameBytesMax) return { name: path, prefix: '' };
-  const cut = path.indexOf('/', path.length - nameBytesMax - 1);
-  const [prefix, name] = [path.slice(0, cut), path.slice(cut + 1)];
-  if (cut === -1 || Buffer.byteLength(prefix) > prefixBytesMax || Buffer.byteLength(name) > nameBytesMax)
-    throw new RangeError(`the path ${path} is too long for a tar archive`);
-  return { name, prefix };
+/** Takes one file at a time from `files`, so that an archive need not fit into memory. */
+export const writeTar = async (
+  files: Iterable<PackagedFile & { readonly modifiedSeconds: number }>,
+  write: (bytes: Uint8Array) => Promise<void> | void,
+): Promise<void> => {
+  const { readable, controller } = createTarPacker();
+  const addFiles = async (): Promise<void> => {
+    for (const { path, content, mode, modifiedSeconds, user = 'root', group = 'root' } of files) {
+      const entry =
+        content === undefined ? ({ name: `${path}/`, type: 'directory' } as const) : { name: path };
+      const mtime = new Date(modifiedSeconds * 1000);
+      const size = content?.length ?? 0;
+      const body = controller.add({ ...entry, size, mode, mtime, uname: user, gname: group }).getWriter();
+      if (content !== undefined) await body.write(content);
+      await body.close();
+    }
+    controller.finalize();
+  };
+  await Promise.all([addFiles(), readable.pipeTo(new WritableStream({ write }))]);
 };
 
-const headerOf = (
-  { path, content, mode, user = 'root', group = 'root' }: PackagedFile,
-  start: string,
+/** `start` goes before each path, such as `./`. */
+export const tar = async (
+  files: readonly PackagedFile[],
   modifiedSeconds: number,
-): Uint8Array => {
-  const isDirectory = content === undefined;
-  const { name, prefix } = namesOf(`${start}${path}${isDirectory ? '/' : ''}`);
-  const header = Buffer.alloc(blockBytes);
-  const put = (at: number, text: string): unknown => header.write(text, at);
-  put(0, name);
-  put(100, octal(mode, 8));
-  put(108, octal(0, 8));
-  put(116, octal(0, 8));
-  put(124, octal(content?.length ?? 0, 12));
-  put(136, octal(modifiedSeconds, 12));
-  // The checksum counts its own field as spaces.
-  put(148, ' '.repeat(8));
-  put(156, isDirectory ? '5' : '0');
-  put(257, 'ustar\x0000');
-  put(265, user);
-  put(297, group);
-  put(345, prefix);
-  put(
-    148,
-    `${octal(
-      header.reduce((sum, byte) => sum + byte, 0),
-      7,
-    )} `,
-  );
-  return header;
+  start = '',
+): Promise<Uint8Array> => {
+  const pieces: Uint8Array[] = [];
+  const dated = files.map((file) => ({ ...file, path: `${start}${file.path}`, modifiedSeconds }));
+  await writeTar(dated, (bytes) => void pieces.push(bytes));
+  return Buffer.concat(pieces);
 };
-
-/** One file of an archive. `start`: before its path, such as `./`. */
-export const tarEntry = (file: PackagedFile, modifiedSeconds: number, start = ''): Uint8Array => {
-  const content = file.content ?? new Uint8Array();
-  const rest = (blockBytes - (content.length % blockBytes)) % blockBytes;
-  return Buffer.concat([headerOf(file, start, modifiedSeconds), content, new Uint8Array(rest)]);
-};
-
-export const tarEnd: Uint8Array = new Uint8Array(2 * blockBytes);
-
-export const tar = (files: readonly PackagedFile[], modifiedSeconds: number, start = ''): Uint8Array =>
-  Buffer.concat([...files.map((file) => tarEntry(file, modifiedSeconds, start)), tarEnd]);

@@ -37,7 +37,7 @@ export {
   type PathProblem,
   type RevokedSerials,
 } from './paths.ts';
-export { readPem, readPemText, type PemKind } from './pem-files.ts';
+export { isDer, readPem, readPemText, type PemKind } from './pem-files.ts';
 export { RevocationList, revocationListsIn } from './revocation-list.ts';
 export { leadsToRoot, tlsRoleProblem } from './tls-roles.ts';
 export { allowedClockSkewMs, validityOf, validityState, type ValidityState } from './validity.ts';

@@ -1,5 +1,5 @@
 /** Reads PEM files, and repairs the damage that mail, editors and configuration systems do to them. */
-import { decodeTextFile, encodingProblem, isDer } from '../text/index.ts';
+import { decodeTextFile, encodingProblem } from '../text/index.ts';
 
 export type PemKind = 'certificate' | 'private key' | 'revocation list';
 
@@ -26,6 +26,9 @@ const adviceByLabel: readonly (readonly [RegExp, string])[] = [
 /** Captures a block's label, such as CERTIFICATE, and the content between its BEGIN and END lines. */
 const blockPattern = /-----BEGIN ([A-Z0-9 ]+)-----([^]*?)-----END \1-----/g;
 const lineLength = 64;
+
+/** Certificates and keys in binary form begin with the ASN.1 tag SEQUENCE (0x30), and a length in long form (above 0x80). */
+export const isDer = (bytes: Uint8Array): boolean => bytes[0] === 0x30 && (bytes[1] ?? 0) > 0x80;
 
 /**
  * Extracts the blocks of this kind, and repairs indentation and mangled line breaks. An error's message is meant to follow the file's

@@ -1,4 +1,4 @@
-/** Text from and for people: files in any common encoding, YAML, safe printing, and suggestions for misspelled names. */
+/** Text from and for people: text files, YAML, safe printing, and suggestions for misspelled names. */
 export { editDistance, nearestName } from './nearest-name.ts';
 export { onOneLine, printableJson, withoutUnprintable } from './printable-json.ts';
 export {
@@ -7,7 +7,6 @@ export {
   decodeTextStream,
   EncodingError,
   encodingProblem,
-  isDer,
   placeOfPath,
   readTokenText,
 } from './text-files.ts';

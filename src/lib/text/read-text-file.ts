@@ -1,6 +1,6 @@
 /** Reads the files that a person may have saved with an editor: settings, policies, plans, certificates and keys. */
 import { readFileSync } from 'node:fs';
-import { decodeTextFile, EncodingError, encodingProblem } from './text-files.ts';
+import { decodeTextFile, EncodingError, startsWithNul } from './text-files.ts';
 
 interface TextFileOptions {
   /** Replaces invalid bytes. Only for a file in which other text may surround what is needed, such as a PEM block. */
@@ -12,6 +12,7 @@ export const readTextFile = (path: string, { isLenient = false }: TextFileOption
   const bytes = readFileSync(path);
   const text = decodeTextFile(bytes);
   if (text !== undefined) return text;
-  if (isLenient) return bytes.toString();
-  throw new EncodingError(encodingProblem(bytes));
+  const withReplacements = bytes.toString();
+  if (isLenient && !startsWithNul(withReplacements)) return withReplacements;
+  throw new EncodingError(bytes);
 };

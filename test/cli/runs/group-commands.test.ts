@@ -92,7 +92,7 @@ describe('a file with nodes', () => {
   test.each([
     ['# nobody\n', 'nodes.txt lists no nodes: write one per line'],
     ['web1\nwbe2\n', 'there is no node wbe2: did you mean web2?'],
-    [new Uint8Array([0x77, 0xe4, 0x0a]), 'nodes.txt is not UTF-8 text (see line 1)'],
+    [new Uint8Array([0x77, 0xe4, 0x0a]), 'nodes.txt is not UTF-8 text'],
   ])('with a mistake says which one', async (content, problem) => {
     writeFileSync(join(directory.path, 'nodes.txt'), content);
     const { code, stderr } = await asked(site(), 'run', '@nodes.txt');

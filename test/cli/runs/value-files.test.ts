@@ -52,7 +52,7 @@ describe.each([plan, task])('%s', (...command) => {
     write('word.txt', Buffer.from('gehéim\n', 'latin1'));
     expect(await sent(...command, 'word=@word.txt')).toEqual({
       word: undefined,
-      stderr: 'futurestore: word.txt, the file for word, is not UTF-8 text (see line 1): save it as UTF-8\n',
+      stderr: 'futurestore: word.txt, the file for word, is not UTF-8 text: save it as UTF-8\n',
     });
   });
 });

@@ -1,6 +1,7 @@
 /** Detects a file's kind from its content, even if the file has errors. */
 import { closeSync, openSync, readSync } from 'node:fs';
-import { decodeTextFile, isDer } from '../../../lib/text/index.ts';
+import { isDer } from '../../../lib/certificates/index.ts';
+import { decodeTextFile } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
 import { UsageError } from '../../command/exit-codes.ts';
 import type { FileKind } from './findings.ts';

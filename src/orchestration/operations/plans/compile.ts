@@ -101,7 +101,8 @@ class PlanCompiler {
       script: (path, planFile) => {
         const script = opened.script(path, planFile);
         if (isErrorMessage(script)) return script;
-        const content = normalizeWindowsScript(script);
+        const content = normalizeWindowsScript(path, script);
+        if (isErrorMessage(content)) return content;
         const sum = checksumOf(content);
         filesByChecksum.set(sum, content);
         return { name: basename(path), sum };

@@ -25,7 +25,8 @@ export const scriptWork = (
   script: Uint8Array,
   scriptArguments: readonly string[],
 ): Packed<ScriptWork> => {
-  const content = normalizeWindowsScript(script);
+  const content = normalizeWindowsScript(name, script);
+  if (typeof content === 'string') throw new OrchestrationError('invalid_request', content);
   return {
     work: { kind: 'script', name, arguments: scriptArguments, sum: checksumOf(content) },
     payload: { files: new Map([[name, content]]) },
