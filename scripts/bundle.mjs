@@ -21,6 +21,13 @@ const source = join(root, 'src');
 
 /** What programs import. */
 const library = ['client/index', 'orchestration/index', 'orchestration/nets/index', 'cli/testing'];
+/** These modules give programs less than they give the other modules. Their declarations mark the rest as internal. */
+const publicSources = new Map([
+  ['client/index', 'client/public'],
+  ['orchestration/nets/index', 'orchestration/nets/public'],
+]);
+/** @type {(entry: string) => string} */
+const sourceOf = (entry) => join(source, `${publicSources.get(entry) ?? entry}.ts`);
 /** What is started by its path: the command and its threads. */
 const scripts = [
   'cli/futurestore',
@@ -30,7 +37,7 @@ const scripts = [
 ];
 /** What the command imports for a simple read or write through a relay. */
 const fastPaths = ['cli/futures/quick-read', 'cli/futures/quick-write'];
-/** The process that executes an order. Running relays of older versions start it by this path, too. */
+/** The process that executes an order. A relay that is still running when its package is upgraded starts it by this path, too. */
 const runner = 'relay/orders/runner';
 
 /** Omits the optional packages of `ws`, which nobody has installed beside a bundle. */
@@ -40,6 +47,8 @@ const transform = {
 
 const treeshake = {
   moduleSideEffects: [
+    // Only one small function is used, and the package's tables would slow every start.
+    { test: /\/node_modules\/@exodus\/bytes\//, sideEffects: false },
     { test: /\/node_modules\/|\/protocol\/(protobuf\.ts|generated\/.*)$/, sideEffects: true },
     // A workaround for Node.js 20 imports it without a name.
     { test: /^node:tls$/, sideEffects: true },
@@ -100,7 +109,7 @@ const commandAndLibrary = async () => {
   const entries = [...library, ...scripts];
   const chunks = await chunksOf(
     {
-      input: Object.fromEntries(entries.map((entry) => [entry, join(source, `${entry}.ts`)])),
+      input: Object.fromEntries(entries.map((entry) => [entry, sourceOf(entry)])),
       plugins: [
         bundledApart(source, apart),
         moduleUrls(source),
@@ -187,7 +196,7 @@ export const bundleClient = async () => {
   const entry = 'client/index';
   const chunks = await chunksOf(
     {
-      input: { [entry]: join(source, `${entry}.ts`) },
+      input: { [entry]: sourceOf(entry) },
       external: clientDependencies,
       plugins: [lazyBuiltins, lighterPackages, urlsInCommonJs],
       transform,

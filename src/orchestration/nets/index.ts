@@ -8,21 +8,26 @@
  *
  * Guarantees that an answer is either proven or `undefined`, and that every trace can be replayed on the original net.
  */
-export { check, findDeadlock } from './analysis/check.ts';
-export type { CheckOptions, Findings, Trouble } from './analysis/check.ts';
+export * from './public.ts';
+/** @internal */
+export { findDeadlock } from './analysis/check.ts';
+/** @internal */
 export { firedInRuns } from './analysis/ending.ts';
-export type { Workflow } from './analysis/workflow.ts';
+/** @internal */
 export { toDot } from './drawing/dot.ts';
+/** @internal */
 export { drawingOf, drawnNodesMax, nodeSize } from './drawing/layout.ts';
+/** @internal */
 export { toSvg } from './drawing/svg.ts';
-export { incidenceOf, incidenceOfNet } from './incidence.ts';
-export type { Arcs, Incidence, TransitionArcs } from './incidence.ts';
+/** @internal */
+export { incidenceOf } from './incidence.ts';
+/** @internal */
 export { NetError } from './net.ts';
-export type { Net, NetArc, NetPlace, NetTransition, Position } from './net.ts';
+/** @internal */
 export { playOut } from './play-out.ts';
-export { readPnml } from './pnml/read.ts';
-export type { ReadOptions } from './pnml/read.ts';
+/** @internal */
 export { writePnml } from './pnml/write.ts';
+/** @internal */
 export { readTrace } from './trace.ts';
-export { enabledTransitions, fire, isEnabled, replay, unfire } from './token-game.ts';
-export type { Marking } from './token-game.ts';
+/** @internal */
+export { enabledTransitions, isEnabled, replay, unfire } from './token-game.ts';
