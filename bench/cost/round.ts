@@ -3,7 +3,7 @@
  * counted, and batches are as large as in a busy cluster. Prints a `Round` as JSON.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -29,9 +29,7 @@ const modules = builtModules(options.build);
 const built = (...path: string[]): string => join(modules, ...path);
 const load = async (...path: string[]): Promise<unknown> => await import(pathToFileURL(built(...path)).href);
 
-// Earlier builds have it directly in cli/.
-const serveFile = existsSync(built('cli', 'daemons')) ? 'daemons/serve.js' : 'serve.js';
-const { serve } = (await load('cli', serveFile)) as Pick<typeof Serve, 'serve'>;
+const { serve } = (await load('cli', 'daemons', 'serve.js')) as Pick<typeof Serve, 'serve'>;
 const client = (await load('client', 'index.js')) as Pick<typeof Client, 'connect' | 'loadProfile'>;
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-cost-'));

@@ -11,8 +11,7 @@ export interface Modules {
   readonly protocol: typeof protocol;
   readonly raft: typeof raft;
   readonly scopes: typeof scopes;
-  /** Undefined in a build that is older than sealed values. */
-  readonly sealed: typeof sealed | undefined;
+  readonly sealed: typeof sealed;
   readonly store: typeof store;
 }
 
@@ -24,7 +23,7 @@ export const modulesOf = async (directory: string): Promise<Modules> => {
     protocol: (await load('protocol', 'index.js')) as Modules['protocol'],
     raft: (await load('store', 'raft', 'index.js')) as Modules['raft'],
     scopes: (await load('protocol', 'scopes', 'index.js')) as Modules['scopes'],
-    sealed: (await load('client', 'sealed', 'index.js').catch(() => undefined)) as Modules['sealed'],
+    sealed: (await load('client', 'sealed', 'index.js')) as Modules['sealed'],
     store: (await load('store', 'state', 'index.js')) as Modules['store'],
   };
 };

@@ -9,7 +9,7 @@ const readers = 10;
 const key = 'nodes/db1/out/password';
 const value = Buffer.alloc(1024, 'a');
 
-type Sealed = NonNullable<Modules['sealed']>;
+type Sealed = Modules['sealed'];
 
 const fieldOf = async ({ Seals }: Sealed, rsaBits: number | undefined) => {
   const ca = await makeCa('agents');
@@ -79,7 +79,6 @@ const caseOf = (what: 'seal' | 'open', rsaBits: number | undefined): MicroCase =
   name: `sealed values: ${what} 1 KB, ${rsaBits === undefined ? 'P-256' : `RSA ${rsaBits}`}`,
   operations: 1,
   make: ({ sealed }) => {
-    if (sealed === undefined) return () => undefined;
     const field = fieldOf(sealed, rsaBits);
     return async () => (await field)[what]();
   },

@@ -1,6 +1,6 @@
 /**
- * Text records that end with their checksum. It is written as white space, which `JSON.parse` and `Number` skip. So a release without
- * checksums reads such a record, and replaces it with one that has none, rather than a wrong one.
+ * Text records that end with their checksum. It is written as white space, which `JSON.parse` and `Number` skip. So 0.5, which has no
+ * checksums here, reads such a record, and replaces it with one that has none, rather than a wrong one.
  */
 import { recordChecksum } from './record-checksum.ts';
 

@@ -4,7 +4,7 @@
  *
  * Opening repairs damaged tables, and finds out whether LevelDB's log has lost synced batches. Each such batch writes the record
  * `batch/NUMBER`, and deletes that of the one before. Two of them remain if a batch is lost from the middle, and the synced mark is ahead if
- * the last ones are. Releases without these checks leave both as they are.
+ * the last ones are. 0.5 has no such checks, and leaves both as they are.
  *
  * The owner verifies its records, and deals with the findings in `damage`.
  */
