@@ -20,6 +20,6 @@ test.each([
     list: (pattern: string) => (pattern.startsWith('reruns/') ? stored : []),
     write: ({ kind, key }: Operation) => void written.push(`${kind} ${key}`),
   };
-  preventRepeatedWork(futures, { keepRunning: true, keepNumbers: false }, { timeAheadMs });
+  preventRepeatedWork(futures, { keepRunning: true }, { timeAheadMs });
   expect(written).toEqual(expected);
 });

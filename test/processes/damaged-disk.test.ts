@@ -2,8 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, chownSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import process from 'node:process';
 import { expect, onTestFinished, test } from 'vitest';
+import * as library from '../../src/client/index.ts';
 import { buildOf, firstRelease, lastWithoutTotals, previousRelease } from '../support/other-build.ts';
 import { eventually, ProcessCluster, run, type ClusterOptions } from '../support/process-cluster.ts';
 
@@ -87,24 +89,30 @@ test('a file of another owner is named, and is no damage', async ({ skip }) => {
 });
 
 // Promise: mixed-versions
-test.for([firstRelease, previousRelease, lastWithoutTotals])(
-  'a data directory goes from %s to this build, back, and forward again, without an alarm',
+test.for([
+  { revision: firstRelease, builds: ['old', 'old', 'new', 'new'] },
+  { revision: lastWithoutTotals, builds: ['old', 'old', 'new', 'new'] },
+  { revision: previousRelease, builds: ['old', 'new', 'old', 'new', 'new'] },
+])(
+  'a data directory of $revision raises no alarm under the builds $builds',
   { timeout: 1_200_000 },
-  async (revision, { skip }) => {
+  async ({ revision, builds }, { skip }) => {
     const found = await buildOf(revision);
     const old = typeof found === 'string' ? skip(found) : found;
     onTestFinished(() => old.close());
-    // The other server keeps the old release, so that a restart is enough to roll back.
+    // This build's client refuses a server that is too old.
+    const oldLibrary = (await import(join(old.command, '../../client/index.js'))) as typeof library;
     const cluster = await created({
-      servers: 2,
+      servers: 1,
       command: old.command,
       settings: { election_timeout: '500ms', heartbeat_interval: '50ms' },
     });
-    cluster.startServer(2, { command: old.command });
-    for (const [round, isOld] of [true, false, true, false, false].entries()) {
+    for (const [round, build] of builds.entries()) {
+      const isOld = build === 'old';
       cluster.startServer(1, isOld ? { command: old.command } : {});
       await cluster.ready();
-      const client = await cluster.connect({ server: 1 });
+      const client = (isOld ? oldLibrary : library).connectWithProfile(cluster.path('admin.yaml'));
+      onTestFinished(() => client.close());
       // Futures that expire together are rewritten later, without a new log entry.
       await Promise.all(
         Array.from({ length: 300 }, (_, number) =>

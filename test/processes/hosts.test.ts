@@ -380,7 +380,6 @@ describe.skipIf(missing !== undefined)('on hosts that boot', { timeout: 900_000 
     );
 
     await whileWriting('rollback', async () => {
-      await follow(printed('upgrade', 'in_sandbox'));
       await maintain(earlier);
       await expectAllToRun(earlier);
       await maintain(version);

@@ -14,7 +14,7 @@ import { npmArchive } from '../../scripts/packaging/archives.ts';
 import type { builtVersion, packageParts } from '../../scripts/packaging/contents.ts';
 import { debOf } from '../../scripts/packaging/deb.ts';
 import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
-import { buildOf, lastOfSeries03, type OtherBuild } from '../support/other-build.ts';
+import { buildOf, previousRelease, type OtherBuild } from '../support/other-build.ts';
 import { nodeScript } from '../support/release.ts';
 
 const execute = promisify(execFile);
@@ -91,7 +91,7 @@ const release = async (root: string): Promise<string> => {
 
 /** Returns the versions of both releases. */
 const startWorkstation = async (context: TestContext) => {
-  const built = await buildOf(lastOfSeries03);
+  const built = await buildOf(previousRelease);
   if (typeof built === 'string') context.skip(built);
   previous = built;
   registry = (await execute('npm', ['config', 'get', 'registry'])).stdout.trim();
@@ -141,7 +141,7 @@ const versions = async (): Promise<readonly string[]> => {
 
 const eventually = <Value>(read: () => Promise<Value>) => expect.poll(read, { interval: 2000 });
 
-/** The script of the 0.3 guide, which leaves the settings in /etc/futurestore/server-1. */
+/** An installation that has left the settings in /etc/futurestore/server-1. */
 const earlierNpmInstallation = `n=1
   tar -c futurestore-\${version}.tgz -C cluster $(cd cluster && echo ca/*.pem) policy.yaml server-$n |
     ssh root@fs$n.example.com "
@@ -263,7 +263,7 @@ const startAgents = async (version: string): Promise<() => Promise<void>> => {
 };
 
 test.skipIf(missing !== undefined)(
-  'agents lose no write in an upgrade and in both kinds of rollback, and a server can be replaced after each',
+  'agents lose no write in an upgrade and a rollback, and a server can be replaced afterwards',
   { timeout: 1_500_000 },
   async (context: TestContext) => {
     const { earlier, current } = await startWorkstation(context);
@@ -278,7 +278,7 @@ test.skipIf(missing !== undefined)(
 
     const withNpm = loopingOver(upgradeWith('npm install'), '1');
     const withPackages = loopingOver(upgradeWith('apt-get install'), '2 3');
-    /** Among servers of this release, the refusal becomes a log entry that the earlier one cannot read. */
+    /** The refusal becomes a log entry, which the earlier release must replay. */
     const denyWrite = async (): Promise<void> => {
       await follow('for n in 1 3; do futurestore drain server-$n --wait; done');
       const denied = await workstation.run(
@@ -292,39 +292,18 @@ test.skipIf(missing !== undefined)(
       await eventually(voters).toBe('1:server-1 2:server-2');
       await follow(printed('members', 'member replace'));
       await follow(printed('members', 'host-files server-3'));
-      await eventually(voters).toMatch(/^1:server-1 2:server-2 [45]:server-3$/);
+      await eventually(voters).toMatch(/^1:server-1 2:server-2 4:server-3$/);
       // Only a server that has replayed the whole log can lead.
       await follow('futurestore transfer-leader server-3');
       await agentsContinue();
       await eventually(versions).toEqual([earlier, earlier, earlier]);
     };
 
-    expect(await follow(withPackages, current)).not.toContain('is the last');
-    await denyWrite();
-    await agentsContinue();
-    expect(await follow('futurestore status')).toContain('rollback to 0.3: by restarting');
-    await follow(withPackages, earlier);
-    await replaceServer();
-
-    await follow(withPackages, current);
-    expect(await follow(withNpm, current)).toMatch(
-      /^rollback .* server-1 is the last .* only through a snapshot/,
-    );
+    for (const script of [withPackages, withNpm]) await follow(script, current);
     await eventually(versions).toEqual([current, current, current]);
     await denyWrite();
     await agentsContinue();
-    expect(await follow('futurestore status')).not.toContain('rollback');
-    expect(await follow('futurestore status --json')).toMatch(/"rollback": ?"snapshot"/);
-
-    await follow(printed('upgrade', '--keep-numbers'));
-    await install('npm', current, 'fs1');
-    await follow(loopingOver(printed('upgrade', 'earlier.tgz'), '1'), earlier);
-    await install('dpkg', earlier, 'fs2', 'fs3');
-    // The Puppet module restores with the earlier release's command.
-    await follow(
-      `ssh root@fs2.example.com 'cat > saved && futurestore snapshot restore saved trial' < rollback.snapshot`,
-    );
-    await follow(printed('backup', '--with-data'));
+    for (const script of [withPackages, withNpm]) await follow(script, earlier);
     await agentsContinue();
     await replaceServer();
   },

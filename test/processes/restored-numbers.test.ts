@@ -2,13 +2,11 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, rmSync } from 'node:fs';
-import { afterAll, beforeAll, expect, onTestFinished, test, type TestContext } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { textOf, type Client } from '../../src/client/index.ts';
-import { buildOf, lastOfSeries03 } from '../support/other-build.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 
 const key = 'shared/db/address';
-const buildTimeoutMs = 1_200_000;
 
 let cluster: ProcessCluster;
 let client: Client;
@@ -44,16 +42,16 @@ beforeAll(async () => {
 afterAll(() => cluster?.close());
 
 /** Restores at the first server's address. Returns the new server's configuration. */
-const restore = async (name: string, ...options: readonly string[]): Promise<string> => {
+const restore = async (name: string): Promise<string> => {
   const same = ['--servers', '1', '--port', `${cluster.port}`, '--authorities', cluster.path()];
   const directory = cluster.path('..', name);
-  const said = await run(['snapshot', 'restore', cluster.path('backup'), directory, ...same, ...options]);
+  const said = await run(['snapshot', 'restore', cluster.path('backup'), directory, ...same]);
   expect([said.code, said.stderr]).toEqual([0, '']);
   return `${directory}/server-1/server.yaml`;
 };
 
-const serve = (program: string, configuration: string): void => {
-  const server = spawn(process.execPath, [program, 'server', '--config', configuration], { stdio: 'ignore' });
+const serve = (configuration: string): void => {
+  const server = spawn(process.execPath, [command, 'server', '--config', configuration], { stdio: 'ignore' });
   const exited = once(server, 'exit');
   onTestFinished(async () => {
     server.kill('SIGKILL');
@@ -64,27 +62,8 @@ const serve = (program: string, configuration: string): void => {
 // Promise: numbers-are-never-reused
 test('a cold backup that is restored as a snapshot reuses no generation', async () => {
   const next = client.await(key, { leastGeneration: lostGeneration + 1 });
-  serve(command, await restore('renumbered'));
+  serve(await restore('renumbered'));
   expect(textOf(await client.await(key))).toBe('db1');
   await client.resolve(key, 'db4', { supersede: true });
   expect(textOf(await next)).toBe('db4');
 });
-
-// Promise: mixed-versions
-test(
-  'an older server refuses restored data, unless it has kept its numbers',
-  { timeout: buildTimeoutMs },
-  async (context: TestContext) => {
-    const old = await buildOf(lastOfSeries03);
-    if (typeof old === 'string') context.skip(old);
-    onTestFinished(() => old.close());
-    const refused = await run(['server', '--config', await restore('refused')], { command: old.command });
-    expect([refused.code, refused.stdout + refused.stderr]).toEqual([
-      9,
-      expect.stringContaining('restored-by-a-newer-release'),
-    ]);
-    serve(old.command, await restore('kept', '--keep-numbers'));
-    const fresh = await cluster.connect();
-    expect(await fresh.resolve(key, 'db5', { supersede: true })).toMatchObject({ generation: 2 });
-  },
-);

@@ -1,6 +1,7 @@
 /**
- * The life of a site with a real Puppet server, by the manual: it is installed from 0.1.0, upgraded, given a console, and restored after the
- * loss of all servers. Each test continues where the previous one stopped. To save machines, the Puppet server also runs the console.
+ * The life of a site with a real Puppet server, by the manual: it is installed from the previous release, upgraded, given a console, and
+ * restored after the loss of all servers. Each test continues where the previous one stopped. To save machines, the Puppet server also runs
+ * the console.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,7 +14,7 @@ import type { ClusterStatus } from '../../src/protocol/index.ts';
 import { hasSlapd, startSlapd } from '../console/support/slapd.ts';
 import { missingForMachines } from '../support/machines.ts';
 import { ManagedSite } from '../support/managed-site.ts';
-import { buildOf } from '../support/other-build.ts';
+import { buildOf, previousRelease } from '../support/other-build.ts';
 import { nodeScript, writeSignedReleases } from '../support/release.ts';
 import { hasPrograms } from '../support/requirements.ts';
 import { missingForPuppetServer } from '../support/site-puppet-server.ts';
@@ -97,20 +98,23 @@ const inventory = async (): Promise<string> => {
   return answers.join('\n');
 };
 
-/** The module and the package, built by that commit's own code. */
-const installOldModule = async (): Promise<void> => {
-  const old = await buildOf('b8eee1d2');
+/** The module and the package, built by that commit's own code. Returns their version. */
+const installOldModule = async (): Promise<string> => {
+  const old = await buildOf(previousRelease);
   if (typeof old === 'string') throw new Error(old);
   try {
     const root = dirname(old.module);
     const contents = (await import(`${root}/scripts/packaging/contents.ts`)) as {
+      builtVersion: typeof builtVersion;
       packageParts: typeof packageParts;
     };
     const deb = (await import(`${root}/scripts/packaging/deb.ts`)) as { debOf: typeof debOf };
     cpSync(old.module, moduleFile(), { recursive: true });
     mkdirSync(moduleFile('files'), { recursive: true });
     const archive = await deb.debOf(contents.packageParts(root, nodeScript), architecture, 0);
-    writeFileSync(moduleFile('files', `futurestore_0.1.0_${architecture}.deb`), archive);
+    const version = contents.builtVersion(root);
+    writeFileSync(moduleFile('files', `futurestore_${version}_${architecture}.deb`), archive);
+    return version;
   } finally {
     old.close();
   }
@@ -125,14 +129,14 @@ describe.skipIf(!canRun)("a site's life", { timeout: patienceMs }, () => {
   afterAll(() => site?.close());
 
   // docs/getting-started/puppet-server.md
-  test('it is installed from 0.1.0, with backups', async () => {
-    await installOldModule();
+  test('it is installed from the previous release, with backups', async () => {
+    const earlier = await installOldModule();
     site.setHiera({ 'futurestore::servers': servers, 'futurestore::relay::orders': { take: ['command'] } });
     await site.runPuppet('puppet');
     await admin('snapshot new-key backup.key');
     setBackups('24h');
     await runPuppetOn(servers);
-    await expectHealthy('0.1.0');
+    await expectHealthy(earlier);
   });
 
   test('it gets values, groups, plans and schedules', async () => {

@@ -1,25 +1,18 @@
-import { appendFileSync } from 'node:fs';
+/** This build beside the previous release, one server at a time. `upgrade-stopped.test.ts` has the releases before that. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import process from 'node:process';
-import {
-  afterAll,
-  afterEach,
-  beforeAll,
-  describe,
-  expect,
-  onTestFinished,
-  test,
-  type TestContext,
-} from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Load } from '../chaos/load.ts';
 import { checkHistory, problemsOf } from '../history/index.ts';
-import { buildOf, firstRelease, lastOfSeries03, previousRelease } from '../support/other-build.ts';
+import { buildOf, previousRelease } from '../support/other-build.ts';
 import type { OtherBuild } from '../support/other-build.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
+import { PuppetAgents } from '../support/puppet-agents.ts';
 import { realTolerances } from '../workloads/index.ts';
 
 /** The builds to upgrade from, unless the environment names another commit. */
-const revisions = process.env['FUTURESTORE_UPGRADE_FROM']?.split(',') ?? [firstRelease, lastOfSeries03];
+const revisions = process.env['FUTURESTORE_UPGRADE_FROM']?.split(',') ?? [previousRelease];
 
 /** The other build is made first. That takes ten seconds on a quiet machine, and minutes on a busy one. */
 const buildTimeoutMs = 1_200_000;
@@ -109,7 +102,7 @@ class MixedCluster {
     await this.goesOn();
   }
 
-  /** Causes the log's newest commands, if all members can read them, and waits until all servers have applied them. */
+  /** Causes the log's newest commands, and waits until all servers have applied them. */
   async logNewestCommands(): Promise<void> {
     const client = await this.processes.connect({ server: 1 });
     await client.resolve('secret', 'old', { sensitive: true });
@@ -148,6 +141,43 @@ class MixedCluster {
   }
 }
 
+/** A plan on a real relay of the old build. Each step runs until it is released. */
+const startPlan = async (processes: ProcessCluster, old: OtherBuild, stepCount: number) => {
+  const agents = new PuppetAgents(processes);
+  onTestFinished(() => agents.close());
+  await agents.add('web1', '', 'orders: { take: [command] }\n', old.command);
+  await (await processes.connect()).await('nodes/web1/relay');
+  const names = Array.from({ length: stepCount }, (_, at) => `step${at}`);
+  const steps = names.map((name) => {
+    writeFileSync(processes.path(name), '');
+    const command = `cd ${processes.path()}; echo ${name} >>begun; while [ -e ${name} ]; do sleep 0.1; done`;
+    return { name, targets: 'web1', command };
+  });
+  writeFileSync(processes.path('roll.yaml'), JSON.stringify({ steps }));
+  const outcome = run(
+    ['plan', 'run', processes.path('roll.yaml'), '--profile', processes.path('admin.yaml')],
+    {
+      command: old.command,
+    },
+  );
+  const file = processes.path('begun');
+  const begun = (): readonly string[] =>
+    existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : [];
+  let released = 0;
+  return {
+    /** Lets the next step end, once it is running. */
+    release: async (): Promise<void> => {
+      await eventually(`step ${released} is running`, async () => begun().length > released);
+      rmSync(processes.path(`step${released}`));
+      released += 1;
+    },
+    expectEachStepOnce: async (): Promise<void> => {
+      expect(await outcome).toMatchObject({ code: 0 });
+      expect(begun()).toEqual(names);
+    },
+  };
+};
+
 describe.each(revisions)('a cluster of this build and %s', (revision) => {
   let found: OtherBuild | string = 'not looked for';
   beforeAll(async () => {
@@ -177,61 +207,31 @@ describe.each(revisions)('a cluster of this build and %s', (revision) => {
     await mixed.finish();
   });
 
-  // Promise: bounded-store
-  test('the first upgraded server enforces its size limit', async ({ skip }) => {
-    if (typeof found === 'string') {
-      skip(found);
-      return;
-    }
-    cluster = await ProcessCluster.create({ servers: 2, command: found.command });
-    appendFileSync(cluster.configuration(1), 'limits: { store_size: 8MiB }\n');
-    cluster.startServer(1);
-    cluster.startServer(2, { command: found.command });
-    await cluster.ready();
-    const client = await cluster.connect({ server: 1 });
-    const writes = Array.from({ length: 10 }, (_, at) =>
-      client.resolve(`fill/${at}`, new Uint8Array(2 ** 20)),
-    );
-    const refused = (await Promise.allSettled(writes)).filter(({ status }) => status === 'rejected');
-    expect(refused).toMatchObject(Array.from({ length: 4 }, () => ({ reason: { code: 'QUOTA_EXCEEDED' } })));
-    // This needs the older server, which must have read all entries.
-    await (await cluster.connect({ server: 2 })).delete('fill/0');
-  });
-
   // Promise: mixed-versions
-  test('under load, all servers but one are upgraded and rolled back, and then all are upgraded', async ({
-    skip,
-  }) => {
-    if (typeof found === 'string') {
-      skip(found);
-      return;
-    }
-    const mixed = await MixedCluster.start(found, ['old', 'old', 'old']);
-    await mixed.goesOn();
-    for (const id of [1, 2]) await mixed.restart(id, 'new');
-    await mixed.logNewestCommands();
-    for (const id of [1, 2]) await mixed.restart(id, 'old');
-    for (const id of mixed.processes.ids) await mixed.restart(id, 'new');
-    await mixed.finish();
-  });
+  test(
+    'under load and during a plan, all servers are upgraded, and rolled back by restarting',
+    { timeout: buildTimeoutMs },
+    async ({ skip }) => {
+      const old = typeof found === 'string' ? skip(found) : found;
+      const mixed = await MixedCluster.start(old, ['old', 'old', 'old']);
+      const { ids } = mixed.processes;
+      const plan = await startPlan(mixed.processes, old, 2 * ids.length + 1);
+      const roll = async (build: Build): Promise<void> => {
+        for (const id of ids) {
+          await plan.release();
+          await mixed.restart(id, build);
+          await mixed.makeLeader(id);
+        }
+      };
+      await roll('new');
+      await mixed.logNewestCommands();
+      // Each server applies, as the previous release, what the others have logged while it was down.
+      await roll('old');
+      await plan.release();
+      await plan.expectEachStepOnce();
+      const setting = await (await mixed.processes.connect({ server: 2 })).get('setting');
+      expect([setting?.state, setting?.expiresAtMs]).toEqual(['resolved', undefined]);
+      await mixed.finish();
+    },
+  );
 });
-
-// Promise: mixed-versions
-test(
-  'under load, all servers are upgraded, and rolled back to the previous release by restarting',
-  { timeout: buildTimeoutMs },
-  async (context: TestContext) => {
-    const previous = await buildOf(previousRelease);
-    if (typeof previous === 'string') context.skip(previous);
-    onTestFinished(() => previous.close());
-    const mixed = await MixedCluster.start(previous, ['old', 'old', 'old']);
-    await mixed.goesOn();
-    for (const id of mixed.processes.ids) await mixed.restart(id, 'new');
-    await mixed.logNewestCommands();
-    // Each server applies, as the previous release, what the others have logged while it was down.
-    for (const id of mixed.processes.ids) await mixed.restart(id, 'old');
-    const setting = await (await mixed.processes.connect({ server: 2 })).get('setting');
-    expect([setting?.state, setting?.expiresAtMs]).toEqual(['resolved', undefined]);
-    await mixed.finish();
-  },
-);

@@ -80,7 +80,7 @@ const postSigned = (configuration: ServerConfiguration, action: RecoveryAction):
       // The actions above report failures as JSON too, so the status is ignored.
       if (response.headers['content-type'] === 'application/json') return resolve(readAll(response));
       response.resume();
-      const why = `returned HTTP ${String(response.statusCode)}: see its log, and restart it if it runs an older version`;
+      const why = `returned HTTP ${String(response.statusCode)}: see its log`;
       reject(unavailable(why));
     });
     outgoing.on('error', (error) => {

@@ -140,7 +140,7 @@ const changeRole = async (
     environment.stderr.write(
       `futurestore: ${escapeForTerminal(file)} is now applied to the whole cluster: after you edit it, run futurestore acl apply\n`,
     );
-  // A role from an earlier release keeps its meaning.
+  // A role that is already stored keeps its meaning.
   for (const rule of openRules(activePolicies))
     if (rule.policy === role)
       environment.stderr.write(`futurestore: ${openRuleAdvice(rule, /* isApplied */ true)}\n`);

@@ -37,8 +37,6 @@ export interface RestoreSettings {
   readonly keepAccess: boolean;
   /** Whether plan runs, schedules and reruns continue. */
   readonly keepRunning: boolean;
-  /** Whether revisions and generations continue from the snapshot's, as in older releases. */
-  readonly keepNumbers: boolean;
   /** The keys for an encrypted snapshot. */
   readonly secretKeys?: readonly string[] | undefined;
   /** Reports the progress over all servers, from 0 to 1. */
@@ -46,16 +44,16 @@ export interface RestoreSettings {
 }
 
 type SnapshotTime = Pick<Restored['snapshot'], 'timeAheadMs'>;
-type WorkSettings = Pick<RestoreSettings, 'keepRunning' | 'keepNumbers'>;
+type WorkSettings = Pick<RestoreSettings, 'keepRunning'>;
 
 /** Keeps the new cluster from repeating work that was done after the snapshot. */
 export const preventRepeatedWork = (
   futures: RestoredFutures,
-  { keepRunning, keepNumbers }: WorkSettings,
+  { keepRunning }: WorkSettings,
   { timeAheadMs = 0 }: SnapshotTime,
 ): HaltedWork => {
   // Always treat programs that held turns as lost, and delete the unanswered requests for published plans.
-  detachTurns(futures, { keepNumbers });
+  detachTurns(futures);
   dropRequests(futures);
   // Runs, schedules and reruns would wait for the times that they have recorded.
   const isTimeSetBack = timeAheadMs > 0;
@@ -126,7 +124,7 @@ class SnapshotChanges {
 export const restoreCluster = async (
   file: string,
   layout: InitOptions,
-  { keepAccess, keepRunning, keepNumbers, secretKeys, onProgress }: RestoreSettings,
+  { keepAccess, keepRunning, secretKeys, onProgress }: RestoreSettings,
 ): Promise<RestoredCluster> => {
   const { directory, servers } = layout;
   // Set only if the new cluster reuses the old cluster's CAs.
@@ -150,14 +148,13 @@ export const restoreCluster = async (
       authority: readText(join(temporary, 'ca', 'agents.pem'), 'the CA'),
       administrator: readText(join(temporary, 'admin.pem'), 'the certificate'),
     };
-    const changes = new SnapshotChanges({ clusterId, ...credentials }, { keepRunning, keepNumbers });
+    const changes = new SnapshotChanges({ clusterId, ...credentials }, { keepRunning });
     let restored: Restored | undefined;
     for (const member of ids) {
       restored = await restoreSnapshotFile({
         file,
         ...(secretKeys && { secretKeys }),
         keepAccess,
-        keepNumbers,
         changePolicies: changes.changePolicies,
         changeFutures: changes.changeFutures,
         onRead: (share) => onProgress?.((member - 1 + share) / servers),

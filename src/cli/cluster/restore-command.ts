@@ -27,7 +27,6 @@ interface RestoreOptions extends LayoutOptions {
   readonly authorities?: string;
   readonly filePolicies?: true;
   readonly keepRunning?: true;
-  readonly keepNumbers?: true;
 }
 
 /** The `policiesRevision` of a cluster that uses its policy file, because no policies have been applied. */
@@ -129,7 +128,6 @@ const withRestoreSettings = async <T>(
       work({
         keepAccess: options.filePolicies !== true,
         keepRunning: options.keepRunning === true,
-        keepNumbers: options.keepNumbers === true,
         secretKeys,
         onProgress: (share) => {
           signal.throwIfAborted();
@@ -228,12 +226,8 @@ const restore = async (
   if (options.sha256 !== undefined || options.dataIn !== undefined)
     throw new UsageError('--sha256 and --data-in require --config');
   if (directory !== undefined) return restoreToDirectory(environment, file, directory, options);
-  const { json, servers, host, san, authorities, filePolicies, keepRunning, keepNumbers } = options;
-  if (
-    [json, servers, host, san, authorities, filePolicies, keepRunning, keepNumbers].some(
-      (one) => one !== undefined,
-    )
-  )
+  const { json, servers, host, san, authorities, filePolicies, keepRunning } = options;
+  if ([json, servers, host, san, authorities, filePolicies, keepRunning].some((one) => one !== undefined))
     throw new UsageError("nothing is restored: missing required argument 'dir', which these options are for");
   const secretKeys = await secretKeysOf(environment, options);
   const { encryptedFor } = await verifySnapshotFile(file, /* onRead */ undefined, secretKeys);
@@ -263,10 +257,6 @@ export const addRestoreCommand = (snapshot: Command, environment: CommandEnviron
     .option(
       '--keep-running',
       'keep plan runs, schedules and reruns active; safe only if nothing has happened since the snapshot',
-    )
-    .option(
-      '--keep-numbers',
-      "continue from the snapshot's revisions and generations, although clients may have seen later ones; only for a rollback to an older release",
     )
     .addOption(
       new Option(

@@ -28,7 +28,7 @@ export const sha256OfFile = async (file: string): Promise<string> => {
 export const restoreServer = async (
   { file, sha256 }: { readonly file: string; readonly sha256: string },
   server: ServerConfiguration,
-  { keepAccess, keepRunning, keepNumbers, secretKeys, onProgress }: RestoreSettings,
+  { keepAccess, keepRunning, secretKeys, onProgress }: RestoreSettings,
 ): Promise<Restored & HaltedWork> => {
   const { clusterId, self, members, dataDirectory } = server;
   if (!isEmptyDataDirectory(dataDirectory))
@@ -46,10 +46,9 @@ export const restoreServer = async (
     file,
     ...(secretKeys && { secretKeys }),
     keepAccess,
-    keepNumbers,
     // Cancels runs and pauses schedules and reruns, which could otherwise repeat work that was done after the snapshot.
     changeFutures: (futures, snapshot) => {
-      halted = preventRepeatedWork(futures, { keepRunning, keepNumbers }, snapshot);
+      halted = preventRepeatedWork(futures, { keepRunning }, snapshot);
     },
     ...(onProgress && { onRead: onProgress }),
     directory: dataDirectory,

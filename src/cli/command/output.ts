@@ -205,7 +205,7 @@ const backupCell = (
 
 /** An unreachable member may be a learner, so only the missing leader shows that there is no majority. */
 const outageOf = (status: ClusterStatus, answering: string): string | undefined => {
-  if (leaderOf(status) !== undefined) return undefined;
+  if (leaderOf(status) !== undefined || status.members.some(isTooOld)) return undefined;
   const voters = status.members.filter(({ role }) => role !== 'learner');
   const reached = voters.filter(({ role }) => role !== 'unreachable').length;
   // A server that waits to found its cluster is no voter yet, so the count would omit it.
@@ -213,6 +213,10 @@ const outageOf = (status: ClusterStatus, answering: string): string | undefined 
     ? `No leader: ${answering} cannot serve reads or writes until it reaches one. If this lasts, check the servers' disks and peer ports.`
     : `No majority: ${answering} reaches ${reached} of ${voters.length} servers, including itself, and cannot serve reads or writes. Start the others, or check their peer ports.`;
 };
+
+/** An unreachable member has a warning only if its release is too old. That says what to do, and other advice would not help. */
+export const isTooOld = ({ role, warnings = [] }: ClusterStatus['members'][number]): boolean =>
+  role === 'unreachable' && warnings.length > 0;
 
 /** Prints the output of `status`. */
 export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: number): void => {

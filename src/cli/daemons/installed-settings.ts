@@ -1,4 +1,4 @@
-/** Finds a server's settings on a host that was installed with npm before 0.4, where they are in /etc/futurestore/server-N. */
+/** Finds a server's settings on a host whose installation has left them in /etc/futurestore/server-N. */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 

@@ -13,7 +13,7 @@ import { readCheckedPolicies, refuseWideBindings } from './policy-file-checks.ts
 import { readText } from './server-files.ts';
 import { driftWarningStart } from '../access/drift.ts';
 
-/** The first line of a file that configuration management writes. The second form is that of older Puppet modules. */
+/** The first line of a file that configuration management writes. The second form is in files that Puppet has not rewritten since. */
 const managedPattern = /^# (Managed by |Puppet writes this file\. `)/;
 const applyTimeoutMs = 30_000;
 const warningIntervalMs = 3_600_000;

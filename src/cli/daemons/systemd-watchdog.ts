@@ -1,6 +1,6 @@
 /**
  * Lets systemd restart a process whose event loop has stopped. The process turns the watchdog on itself. With WatchdogSec in the unit,
- * systemd would also kill an older version after a rollback, and a healthy process whose messages it drops.
+ * systemd would also kill a healthy process whose messages it drops.
  */
 import { execFile } from 'node:child_process';
 import type { Logger } from 'pino';

@@ -8,7 +8,7 @@ import { certificateKey, nodeKey, nodeRecordKey, ordersOfNodePattern } from '../
 import { nodeWrittenKeys, parsePrincipal } from '../../protocol/scopes/index.ts';
 import { readOrderSettings } from '../../relay/index.ts';
 import { validityProblem } from '../access/certificate-advice.ts';
-import { leaderOf } from '../command/output.ts';
+import { isTooOld, leaderOf } from '../command/output.ts';
 import { isBehind, newestOf } from '../command/version-order.ts';
 import { clockDifferenceMsMax } from '../daemons/server-warnings.ts';
 import type { Connection } from './connections.ts';
@@ -25,6 +25,7 @@ export const statusIfAllowed = ({ client, timeoutMs }: Connection): Promise<Clus
 
 const checkMember = (member: ClusterStatus['members'][number]): readonly Finding[] => {
   const { name, role, warnings = [] } = member;
+  if (isTooOld(member)) return warnings.map((text) => failed(`${name}: ${text}`));
   const problem = problemOfServer(member);
   const hasReported = role !== '';
   const findings = warnings.map((text) =>
@@ -43,10 +44,11 @@ const checkMember = (member: ClusterStatus['members'][number]): readonly Finding
 
 export const checkStatus = (status: ClusterStatus): readonly Finding[] => {
   const leader = leaderOf(status);
+  const advice = status.members.some(isTooOld)
+    ? ''
+    : ': start a majority of the servers, and check their peer ports';
   const leaderFinding =
-    leader === undefined
-      ? failed('there is no leader: start a majority of the servers, and check their peer ports')
-      : ok(`${leader.name} is the leader`);
+    leader === undefined ? failed(`there is no leader${advice}`) : ok(`${leader.name} is the leader`);
   return [leaderFinding, ...status.members.flatMap(checkMember)];
 };
 
@@ -85,8 +87,7 @@ export const checkPermissions = async ({
   timeoutMs,
 }: Connection): Promise<readonly Finding[]> => {
   const scope = scopeIn((await client.rights({ timeoutMs })).document, principal);
-  if (scope === undefined)
-    return [unknown(`the server did not report the permissions of ${principal}: upgrade it`)];
+  if (scope === undefined) return [unknown(`the server did not report the permissions of ${principal}`)];
   const node = nodeOf(principal);
   const writtenKeys = ['run', ...nodeWrittenKeys].map((suffix) => nodeKey(node, suffix));
   const neededPermissions = [

@@ -1,7 +1,7 @@
 /** Decides which checks apply, and runs them. A check whose prerequisite is missing is reported as unknown. */
 import { loadProfile } from '../../client/index.ts';
 import { readOrderSettings } from '../../relay/index.ts';
-import { shellWord } from '../command/output.ts';
+import { isTooOld, shellWord } from '../command/output.ts';
 import type { FileToCheck, Findings } from '../configuration/check/findings.ts';
 import { checkPolicy } from '../configuration/check/policy-check.ts';
 import { checkProfile, checkServer } from '../configuration/check/settings-check.ts';
@@ -101,7 +101,8 @@ const examineCluster = async (
     return status === undefined ? noStatus : checkStatus(status);
   });
   await run('versions', async () => {
-    const servers = (await statusRequest)?.members ?? [];
+    // The check above has reported those that are too old.
+    const servers = (await statusRequest)?.members.filter((member) => !isTooOld(member)) ?? [];
     const findings = checkVersions({
       command: packageVersion(),
       // Undefined means that there is no relay, and '' that its version is unknown.

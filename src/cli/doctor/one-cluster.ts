@@ -21,7 +21,7 @@ const problemOf = (one: Greeting, other: Greeting): string | undefined => {
     return a.foundingId === b.foundingId
       ? undefined
       : `${both} belong to two clusters that were founded separately with the same id, and have different data: ${advice}`;
-  // A cluster that an older version founded has no founding id.
+  // A cluster's stored state may lack a founding id.
   const disagree = a.revision > 0 && b.revision > 0 && (excludes(one, other) || excludes(other, one));
   return disagree
     ? `${both} both have data, but disagree on the members. Unless a server is just being added or removed, they are two clusters: ${advice}`

@@ -22,7 +22,7 @@ export const checkSecrets = async ({
   }
   const isApplied = state.revision > 0;
   const document = isApplied ? state.document : state.fileDocument;
-  if (document === undefined) return [unknown('the server did not send its policy file: upgrade it')];
+  if (document === undefined) return [unknown("the server's policy file is too large to be sent")];
   return problemsOrOk(
     openRules(parsedDocument(document)).map((rule) => warning(openRuleAdvice(rule, isApplied))),
     "no rule gives all nodes each other's sensitive values, or viewers all of them",

@@ -36,7 +36,7 @@ import {
   parseTurnKey,
   turnPlanKey,
 } from '../../protocol/keys/index.ts';
-import { detachRenumbered, detachRestored } from '../../protocol/waiting/index.ts';
+import { detachRenumbered } from '../../protocol/waiting/index.ts';
 
 /** The state of a snapshot while it is restored. The store provides it, and `cli` connects the two. */
 interface RestoredFutures {
@@ -99,11 +99,10 @@ const pauseReruns = ({ get, write }: RestoredFutures): boolean => {
  * Marks the programs that hold or await a turn as lost, since they may have exited after the snapshot. A turn is a permit that only a
  * limited number of nodes can hold. Programs that are still running claim it again.
  */
-export const detachTurns = ({ list, get, write }: RestoredFutures, { keepNumbers = false } = {}): void => {
-  const detach = keepNumbers ? detachRestored : detachRenumbered;
+export const detachTurns = ({ list, get, write }: RestoredFutures): void => {
   const requests = list(turnKey('*', '*'));
   // An `at_work` future can outlive its request, and needs a new generation all the same.
-  const orphans = (keepNumbers ? [] : list(turnAtWorkKey('*', '*'))).filter(({ key }) => {
+  const orphans = list(turnAtWorkKey('*', '*')).filter(({ key }) => {
     const { node = '', turn = '' } = parseTurnKey(key) ?? {};
     return get(turnKey(node, turn)) === undefined;
   });
@@ -114,7 +113,8 @@ export const detachTurns = ({ list, get, write }: RestoredFutures, { keepNumbers
     const granted = get(turnGrantedKey(node, turn));
     const atWork = get(turnAtWorkKey(node, turn));
     const plan = get(turnPlanKey(node, turn));
-    for (const operation of detach({ node, turn, request, granted, atWork, plan })) write(operation);
+    for (const operation of detachRenumbered({ node, turn, request, granted, atWork, plan }))
+      write(operation);
   }
 };
 

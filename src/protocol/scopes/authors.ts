@@ -18,8 +18,8 @@ export interface Author {
   readonly realm: string;
   readonly name: string;
   /**
-   * All claims of the token and extensions of the certificate, not only today's variables: later policies may use others. Absent if they
-   * are unknown, because an older server accepted the write.
+   * All claims of the token and extensions of the certificate, not only today's variables: later policies may use others. Absent if the
+   * author was stored without them.
    */
   readonly attributes?: RecordedClaims & {
     /** By OID. */
@@ -94,7 +94,7 @@ export const principalOf = ({ document }: Policies, { realm, name, attributes }:
   };
 };
 
-/** The variables of the author's realm whose values an older server has not recorded, or whose claims have an unexpected form. */
+/** The variables of the author's realm whose values were not stored, or whose claims have an unexpected form. */
 const unknownVariablesOf = ({ document }: Policies, { realm, attributes }: Author): readonly string[] =>
   Object.entries(document.realms[realm]?.vars ?? {}).flatMap(([variable, sourceText]) => {
     const source = parseVariableSource(sourceText);

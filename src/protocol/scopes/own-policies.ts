@@ -6,7 +6,7 @@ import type { Principal, Scope } from './scope.ts';
 
 /**
  * `planRules` say which published plans the principal may start, or only follow (read their runs). They are in a separate field, because
- * older clients would refuse a policy with such rules.
+ * a client below their level would refuse a policy with such rules.
  */
 export interface OwnPolicies extends PolicyDocument {
   readonly planRules?: readonly RuleDocument[];

@@ -1,8 +1,8 @@
 /**
  * Adds the key patterns that newer versions need to existing policies.
  *
- * The first release's policies have two rules for nodes. The write rule covers the outcome of a Puppet run (`nodes/NODE/run`), but not the
- * keys that nodes have written since then. The read rule covers other nodes' values, but not their certificates.
+ * Stored policies may have only two rules for nodes. The write rule covers the outcome of a Puppet run (`nodes/NODE/run`), but not the
+ * other keys that nodes write. The read rule covers other nodes' values, but not their certificates.
  */
 import type { PolicyDocument, RuleDocument } from './document.ts';
 

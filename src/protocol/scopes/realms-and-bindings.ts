@@ -72,8 +72,7 @@ export function compileVariables(
       report(`${place}.${name}`, `'${text}' is part of a token, but the realm has no jwt`);
     variables.set(name, source);
   }
-  // Older servers would ignore `identity: dns`, and name the principal by its common name. Requiring a variable with the source 'dns',
-  // which they do not know, makes them refuse the document instead.
+  // The format of applied policies requires this variable, and all servers must judge them alike.
   if (identity === 'dns' && ![...variables.values()].some(({ kind }) => kind === 'name'))
     report(place, 'has no variable for the name: add one, for example node: dns');
   return variables;

@@ -84,9 +84,9 @@ export const isOmittedClaim = (claims: Claims | undefined, name: string): boolea
 /** A token's claims as the store keeps them with an author. Releases before 0.6 read only `claims` and `lists`. */
 export interface RecordedClaims {
   readonly claims: Readonly<Record<string, string>>;
-  /** The claims that are lists. Absent if they are unknown, because an older server accepted the write. */
+  /** The claims that are lists. Absent if an author was stored without them. */
   readonly lists?: Readonly<Record<string, readonly string[]>>;
-  /** All other claims, such as maps. Absent without a token, or if an older server accepted the write. */
+  /** All other claims, such as maps. Absent without a token, or if an author was stored without them. */
   readonly otherClaims?: Claims;
 }
 

@@ -43,7 +43,7 @@ import { checkView, snapshotOfView } from './view-checks.ts';
 
 const firstGeneration = 1;
 
-/** The second number in the record of the start count. Only the first release reads it. */
+/** The second number in the record of the start count. It is part of the stored format, and has no meaning. */
 const legacyStartsField = 1;
 
 /** A snapshot stores a key's length in two bytes. */

@@ -32,7 +32,7 @@ export const keys = {
   identity: 'meta/identity',
   /** How often the directory was opened. */
   starts: 'meta/run',
-  /** The last of these starts that has kept totals. Without it, a loss of the totals would look as if an earlier release had run. */
+  /** The last of these starts that has kept totals. Without it, a loss of the totals would look like a directory that was stored without them. */
   lastStartWithTotals: 'meta/run_with_checksums',
   /** The incarnations (process lifetimes) of the server that have used it. */
   lineage: 'meta/lineage',

@@ -37,11 +37,11 @@ export const admissionOf = (
 ): Admission => {
   const { clusterId, memberId, memberName, acceptPeer } = options;
   const { version, from, to } = hello;
-  const refuse = (reason: string): Admission =>
+  const refuse = (reason: string, more: Pick<PeerRefusal, 'isTooOld'> = {}): Admission =>
     members.named(certificateName).length === 0
       ? { kind: 'stranger', reason: 'no member has this name' }
-      : { kind: 'refused', refusal: { reason, removed: false } };
-  if (version < peerProtocolVersionLeast) return refuse(tooOldReason(certificateName));
+      : { kind: 'refused', refusal: { reason, removed: false, ...more } };
+  if (version < peerProtocolVersionLeast) return refuse(tooOldReason(certificateName), { isTooOld: true });
   if (version > peerProtocolVersion) {
     const supportedRange = `${peerProtocolVersionLeast} to ${peerProtocolVersion}`;
     return refuse(`this server supports protocol versions ${supportedRange}, not ${version}`);

@@ -11,7 +11,7 @@
  * - Frames on a link arrive in order or not at all.
  * - Every received message is well-formed, and comes from the member that it names.
  * - A slow, silent, dead or hostile peer uses bounded memory, and is redialled.
- * - A peer receives only the fields that its protocol version knows.
+ * - A peer whose release is too old gets no link, and is reported as a refusal, never as silence.
  * - Snapshots and streams have their own links, so they never delay other messages.
  */
 export { createTlsTransport } from './tls-transport.ts';
@@ -20,5 +20,5 @@ export type { PeerCertificates, TlsTransportOptions } from './options.ts';
 /** The codec, for a transport in memory that passes real frames on. */
 export { lengthBytes } from './framing.ts';
 export { decodeFrame, encodeBatch, lineageMax } from './peer-codec.ts';
-export { peerProtocolVersion } from './versions.ts';
+export { peerProtocolVersion, tooOldReason } from './versions.ts';
 export * from './types.ts';

@@ -280,7 +280,14 @@ class TlsPeerTransport implements TlsTransport {
     const hasMemberName = this.#members.named(name).length > 0;
     if (hasMemberName) this.#unauthenticated.leave(socket);
     const link = new IncomingLink(this.#options, this.#times, socket, events, {
-      admit: (hello) => admissionOf(this.#options, this.#members, name, hello),
+      admit: (hello) => {
+        const admission = admissionOf(this.#options, this.#members, name, hello);
+        const isTooOld = admission.kind === 'refused' && admission.refusal.isTooOld === true;
+        const member = this.#members.get(hello.from);
+        // A firewall may keep this server from finding that out on its own link.
+        if (isTooOld && member?.name === name) events.refused(member.id, admission.refusal);
+        return admission;
+      },
       accepted: (acceptedLink, peer) => {
         this.#unauthenticated.leave(socket);
         this.#onLinkAccepted(acceptedLink, peer);

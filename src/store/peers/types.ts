@@ -210,6 +210,8 @@ export interface PeerRefusal {
   readonly secondCluster?: true;
   /** The refusing server has committed entries, so the peer must not found a cluster. */
   readonly hasHistory?: true;
+  /** The peer's release cannot work beside this one. The transport finds that out itself, so it is not part of any frame. */
+  readonly isTooOld?: true;
 }
 
 /**
@@ -234,7 +236,7 @@ export interface PeerEvents {
    * version of the link.
    */
   connected(peer: MemberId, version: number): void;
-  /** The peer has refused a link of this server, or has closed it without a reason. The transport keeps trying. */
+  /** The peer has refused a link of this server, has closed it without a reason, or is too old for one. The transport keeps trying. */
   refused(peer: MemberId, refusal: PeerRefusal): void;
   disconnected(peer: MemberId): void;
   /**
@@ -245,7 +247,7 @@ export interface PeerEvents {
   ended(peer: MemberId): void;
   /**
    * A part of a batch has arrived from the peer (`in`), or at the peer (`out`). It is repeated while large batches are under way, because
-   * heartbeats cannot overtake them. Peers of earlier releases do not report what arrives.
+   * heartbeats cannot overtake them.
    */
   transferring(peer: MemberId, direction: 'in' | 'out'): void;
   /** One part of a snapshot. The next part is read when the promise resolves. If it rejects, the snapshot is refused. */

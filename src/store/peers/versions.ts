@@ -14,8 +14,8 @@ export const peerProtocolVersion = 15;
 /** Versions from this one on complete the handshake, but only to be refused with a reason. */
 const recognisedLeast = 7;
 
-export const tooOldReason = (name: string): string =>
-  `${name} runs a release before 0.5, which cannot work beside this one: upgrade all servers to 0.5 first, or stop them all and start this release on each`;
+export const tooOldReason = (subject: string): string =>
+  `${subject} runs a release before 0.5, which cannot work beside this one: upgrade all servers to 0.5 first, or stop them all and start this release on each`;
 
 const prefix = 'futurestore-peer/';
 

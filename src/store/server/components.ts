@@ -29,6 +29,7 @@ import { Contacts } from './health/contacts.ts';
 import { Health } from './health/health.ts';
 import { healthLimitsOf, type HealthLimits } from './health/limits.ts';
 import { Housekeeping } from './state/housekeeping.ts';
+import { OldPeers } from './members/old-peers.ts';
 import { Leadership } from './members/leadership.ts';
 import type { Loop } from './loop.ts';
 import { MemberRequests } from './requests/member-requests.ts';
@@ -83,6 +84,7 @@ export class Components {
   /** Decides whether this server makes progress. */
   readonly health: Health;
   /** Decides whether an empty server founds a cluster. */
+  readonly oldPeers: OldPeers;
   readonly founding: Founding;
   /** On the leader, adds the servers that the configuration file lists. */
   readonly growth: Growth;
@@ -171,10 +173,12 @@ export class Components {
       contacts: this.contacts,
       limits,
     });
+    this.oldPeers = this.#createOldPeers();
     this.founding = this.#createFounding();
     this.growth = new Growth({
       membership: this.membership,
       statuses: this.peerStatuses,
+      oldPeers: this.oldPeers,
       commands: this.commands,
       store: () => this.state.store,
     });
@@ -301,6 +305,7 @@ export class Components {
       listed: () => this.membership.directory.listed,
       join,
       foundWith,
+      oldPeers: this.oldPeers,
       unreachableMembers: () =>
         this.membership.directory.current.filter(({ id }) => !this.membership.isReachable(id)),
       raft: this.#parts.raft,
@@ -310,6 +315,15 @@ export class Components {
       peerRecords: this.#parts.storage.recovered.peerRecords,
       savePeerRecord: (write) => this.writer.addPeerWrites([write]),
       onFoundersChanged: () => this.membership.configurationReplaced(),
+    });
+  }
+
+  #createOldPeers(): OldPeers {
+    return new OldPeers({
+      members: () => this.membership.directory.current,
+      hasLog: () => this.#parts.raft.status().lastIndex > 0,
+      peerRecords: this.#parts.storage.recovered.peerRecords,
+      savePeerRecord: (write) => this.writer.addPeerWrites([write]),
     });
   }
 
@@ -415,6 +429,7 @@ export class Components {
       store: () => this.state.store,
       membership: this.membership,
       founding: this.founding,
+      oldPeers: this.oldPeers,
       growth: this.growth,
       policyAgreement: this.policyAgreement,
       health: this.health,

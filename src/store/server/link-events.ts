@@ -9,11 +9,12 @@ export const linkEventsOf = (
   loop: Loop,
   environment: Environment,
 ): Omit<PeerEvents, 'received'> => {
-  const { membership, founding, commands, snapshots, outgoing, description, streams } = parts;
+  const { membership, oldPeers, founding, commands, snapshots, outgoing, description, streams } = parts;
   return {
     connected: (peer, version) =>
       loop.guard(() => {
         membership.connected(peer, version);
+        oldPeers.answered(peer, /* isTooOld */ false);
         founding.connected(peer);
         // Send the status at once, because the peer may have been restarted and has to learn cluster time before it can be elected.
         outgoing.sendStatus([peer], description.statusForPeers());
@@ -24,6 +25,7 @@ export const linkEventsOf = (
       }),
     refused: (peer, refusal) =>
       loop.guard(() => {
+        oldPeers.answered(peer, refusal.isTooOld === true);
         founding.refused(peer, refusal);
         membership.refused(refusal);
       }),

@@ -138,6 +138,10 @@ export class Server {
     const reasons: string[] = [];
     if (this.#lifecycle !== 'running') reasons.push('the server is stopping');
     if (this.#parts.drain.isDraining) reasons.push('the server is drained: it accepts no agents');
+    const { problems } = this.#parts.oldPeers;
+    // The other reasons follow from these, and their advice would not help.
+    if (this.#raftState.leader === undefined && problems.length > 0)
+      return { ready: false, reasons: [...reasons, ...problems] };
     if (this.#raftState.leader === undefined)
       reasons.push('no leader is known: a majority of the members may be unreachable');
     const { stall } = this.#parts.health;

@@ -70,7 +70,7 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
   await storage.write({
     entries: [],
     stateWrites: [],
-    // The state gets its total here if it was restored, or an earlier release has used it last.
+    // The state gets its total here if it was restored, or was stored without one.
     stateTotal: store.writtenTotal,
     lineage: [...lineage, incarnation],
     sync: true,
@@ -144,7 +144,7 @@ const logStatusAtStart = ({ recovered }: Storage, snapshot: SnapshotPoint): Peer
   return { term, lastIndex };
 };
 
-/** Records `join` as an empty configuration. Other voters matter only to an older version, after a rollback: the first entry replaces them. */
+/** Records `join` as an empty configuration. The first entry replaces any other voters. */
 const initialize = async ({ storage, members, join = false }: StartServerOptions): Promise<SnapshotPoint> => {
   const configuration = join ? emptyConfiguration : initialConfiguration(members.map(({ id }) => id));
   const point: SnapshotPoint = { index: asLogIndex(0), term: asTerm(0), configuration };

@@ -151,7 +151,7 @@ export class Store {
     return this.#tables.ticketKeys.current;
   }
 
-  /** Random, and fixed for the life of the cluster. Undefined until its first entries are applied, or if an older version founded it. */
+  /** Random, and fixed for the life of the cluster. Undefined until its first entries are applied, or if its stored ticket keys have none. */
   get foundingId(): string | undefined {
     return this.ticketKeys?.foundingId;
   }
@@ -233,19 +233,17 @@ export class Store {
    * Without `keepAccess`, the policies and revocations are cleared, so the new servers use their policy files. With it, they are kept,
    * except that `policies` (canonical JSON), if given, replaces the policies.
    *
-   * With `keepNumbers`, revisions and generations continue from the snapshot's. Otherwise the first log entry raises them. It also decides whether
-   * the snapshot was saved `timeDoubtMs` later than its records show.
+   * The first log entry raises the revisions and generations. It also decides whether the snapshot was saved
+   * `timeDoubtMs` later than its records show.
    *
    * Call it right after `finishLoad`. Then `takeStateWrites` returns the differences from the loaded state.
    */
   prepareRestored({
     keepAccess,
     policies,
-    keepNumbers = false,
     timeDoubtMs = 0,
   }: {
     readonly keepAccess: boolean;
-    readonly keepNumbers?: boolean;
     readonly timeDoubtMs?: number;
     readonly policies?: Uint8Array;
   }): void {
@@ -259,15 +257,13 @@ export class Store {
       // Also clear each session's subject, the identity that was checked against these policies.
       for (const session of this.#tables.sessions.all()) recordSubject(this.#tables, session, undefined);
     } else if (policies !== undefined) {
-      // The policies apply at once, because they admit the new administrator. If the cluster is renumbered, their revision follows then.
-      const { counters, access } = this.#tables;
-      if (keepNumbers) counters.revision += 1;
-      access.replacePolicies(policies, keepNumbers ? counters.revision : access.revision);
+      // The policies apply at once, because they admit the new administrator. Their revision follows with the first entry.
+      const { access } = this.#tables;
+      access.replacePolicies(policies, access.revision);
     }
     this.#tables.restoreWrites.clear();
-    if (keepNumbers) this.#tables.renumbering.clear();
-    else this.#tables.renumbering.set({ kind: 'due', hasNewPolicies: keepAccess && policies !== undefined });
-    if (keepNumbers || timeDoubtMs === 0) this.#tables.timeDoubt.clear();
+    this.#tables.renumbering.set({ kind: 'due', hasNewPolicies: keepAccess && policies !== undefined });
+    if (timeDoubtMs === 0) this.#tables.timeDoubt.clear();
     else this.#tables.timeDoubt.set({ laterByMs: timeDoubtMs });
     // The ticket keys belong to the old cluster, and everybody who has the snapshot knows them.
     this.#tables.ticketKeys.clear();

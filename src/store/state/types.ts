@@ -72,7 +72,7 @@ export type CommandBody =
       readonly limits?: WriteLimits;
       /** The write's answer, unless its session remembers one. There are no operations then. */
       readonly refusal?: Failure;
-      /** A `resolve` with `supersede` and no TTL also ends the TTL of an equal value. Older servers keep that TTL, and cannot read this. */
+      /** A `resolve` with `supersede` and no TTL also ends the TTL of an equal value. A stored write without this flag keeps that TTL. */
       readonly isRevised?: true;
       /** Only if `isRevised`: the servers' own upkeep, which no policy has to allow. */
       readonly byServer?: true;
@@ -180,7 +180,7 @@ export type AccessCommand =
       readonly document: Uint8Array;
       readonly ifRevision?: number;
       /**
-       * Turns on two stricter quota rules from now on. Absent if a server of the cluster may be too old to know them.
+       * Turns on two stricter quota rules from now on. Stored commands may lack it.
        * - A value is charged to the principal that wrote it, even if another principal declared the key.
        * - A principal that is over its quota may not replace a value with a pending future.
        */

@@ -27,7 +27,7 @@ describe('a policy file', () => {
     expect(scope.valueBytesMax('resolve', 'nodes/web1/out/a')).toBe(65_536);
   });
 
-  test('may name Ed25519 by its new name, which servers of the first release do not know', () => {
+  test('may name Ed25519 by its new name, which is stored as EdDSA', () => {
     const document = parsePolicyFile(
       good.replace(
         'policies:',

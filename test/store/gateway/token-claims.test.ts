@@ -98,7 +98,7 @@ describe('a claim that is a list', () => {
     expect(principalOf(compilePolicies(documentOf()), author).lists).toEqual({ groups: ['ops'] });
   });
 
-  test('that an older server has not recorded allows nothing, but its denies apply', () => {
+  test('that was not stored allows nothing, but its denies apply', () => {
     const allowed = (claims: Record<string, string>): readonly string[] => {
       const scope = scopeOf(compilePolicies(documentOf()), {
         realm: 'sso',
@@ -237,7 +237,7 @@ describe('a deny that depends on a claim', () => {
     },
   );
 
-  test('applies to the runs of a token whose nested claims an older server has not recorded', () => {
+  test('applies to the runs of a token whose nested claims were not stored', () => {
     const allowed = (source: string, claims: Record<string, string>): readonly string[] =>
       allowedTo(
         scopeOf(compilePolicies(fenced(source)), {

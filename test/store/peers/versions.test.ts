@@ -45,6 +45,7 @@ const firstRelease = [7, 6, 5, 4, 3, 2].map((version) => `futurestore-peer/${ver
 
 describe('a server of a release before 0.5', () => {
   const reason = expect.stringContaining('upgrade all servers to 0.5 first') as string;
+  const report = { by: two, reason, removed: false, isTooOld: true };
 
   test('gets no hello, and counts as running', async () => {
     const ports = new Ports();
@@ -54,13 +55,18 @@ describe('a server of a release before 0.5', () => {
     const first = await startPeer(1, ports);
     await first.signal.until(() => first.warnings.length > 0);
     expect([first.warnings[0]?.reason, heard]).toEqual([reason, []]);
+    expect(first.refusals[0]).toEqual(report);
   });
 
-  test.each([7, 14])('is refused with advice: %d', async (version) => {
-    const peer = await startPeer(1, new Ports());
-    const answers = await answersTo(peer.transport.port, nameOf(2), hello({ version }));
-    expect(answers).toEqual([{ kind: 'hello_refused', reason, removed: false }]);
-  });
+  test.each([7, 14])(
+    'is refused with advice, and reported although it cannot be dialled: %d',
+    async (version) => {
+      const peer = await startPeer(1, new Ports());
+      const answers = await answersTo(peer.transport.port, nameOf(2), hello({ version }));
+      expect(answers).toEqual([{ kind: 'hello_refused', reason, removed: false }]);
+      expect(peer.refusals).toEqual([report]);
+    },
+  );
 });
 
 describe('a server without a common protocol version', () => {

@@ -202,7 +202,13 @@ describe('a reader', () => {
     cluster.store = new Store({ clusterId: 'test' });
     cluster.store.load(records);
     cluster.store.finishLoad();
-    cluster.store.prepareRestored({ keepAccess: true, keepNumbers: true });
+    cluster.store.prepareRestored({ keepAccess: true });
+    // A stored state may come from a restore that has kept the snapshot's numbers, and so lacks the record of it.
+    const changed = cluster.store.takeStateWrites().filter(({ key }) => !key.startsWith('restored'));
+    const kept = new Map([...records, ...changed].map(({ key, value }) => [key, value]));
+    cluster.store = new Store({ clusterId: 'test' });
+    cluster.store.load([...kept].flatMap(([key, value]) => (value === undefined ? [] : { key, value })));
+    cluster.store.finishLoad();
     startMany(2);
     const page = await read({ after });
     expect([page.events.map(({ id }) => id), page.missed, page.isRewound]).toEqual([

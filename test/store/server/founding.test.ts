@@ -64,6 +64,34 @@ describe('an empty server', () => {
     },
   );
 
+  test('waits for a peer that was too old, also after a restart while that peer is down, until it has answered', async () => {
+    const cluster = new ServerCluster({ servers: 3 });
+    cluster.network.tooOld.add(1);
+    await cluster.start(1, untold);
+    for (const id of [2, 3]) await cluster.start(id, told);
+    await expectNoElection(cluster, [2, 3]);
+    for (const id of three) await cluster.stop(id);
+    for (const id of [2, 3]) await cluster.start(id, told);
+    await expectNoElection(cluster, [2, 3]);
+    expect(cluster.server(2).readiness().reasons).toEqual([
+      expect.stringMatching(/^server-1 runs a release before/),
+    ]);
+
+    // That peer turns out to be empty too.
+    cluster.network.tooOld.clear();
+    await cluster.start(1, untold);
+    await expectVoters(cluster, three);
+  });
+
+  test('that is too old to be added is named by the leader', async () => {
+    const cluster = await trial();
+    cluster.network.tooOld.add(2);
+    await cluster.start(2, { file: [1, 2] });
+    relist(cluster, 1, [1, 2]);
+    await cluster.time.run(10_000);
+    expect(warningsOf(cluster, 1)).toMatch(/^server-2 runs a release before 0.5[^\n]*$/);
+  });
+
   test('waits for a peer that cannot be asked, and says how to found without it', async () => {
     const cluster = new ServerCluster({ servers: 3 });
     for (const id of [2, 3]) await cluster.start(id, untold);

@@ -212,7 +212,7 @@ describe('the stored memory of a peer', () => {
     ).toBeUndefined();
   });
 
-  test('is stored with the field names that earlier releases read', () => {
+  test('is stored with the field names of the stored format', () => {
     const server = new Rememberer();
     server.memory.admitOrRefuse(peer, undefined, presence);
     server.save();

@@ -192,7 +192,7 @@ describe('a restored data directory', () => {
   // Promise: consistent-expiry
   describe('of a snapshot whose cluster time and clocks were a day apart', () => {
     const dayMs = 24 * 3600 * 1000;
-    const restore = async (timeAheadMs: number, keepNumbers = false): Promise<void> => {
+    const restore = async (timeAheadMs: number): Promise<void> => {
       const pending = {
         kind: 'declare',
         key: 'pending',
@@ -203,7 +203,7 @@ describe('a restored data directory', () => {
       const timed = [resolveOperation('k', 'v', { ttlMs: 20_000 }), { ...pending, deadlineMs: 30_000 }];
       source.apply(source.write(1, resolveOperation('plain', 'v'), ...timed));
       await source.save(file, { timeAheadMs });
-      await restoreSnapshotFile({ ...options(), keepNumbers });
+      await restoreSnapshotFile(options());
     };
 
     // The times are relative to the snapshot's cluster time.
@@ -228,7 +228,6 @@ describe('a restored data directory', () => {
       const origin = { member: 1, incarnation: 1, request: 0 };
       started.apply({ timeMs, commands: [{ origin, kind: 'renumber' }] }, 3);
       for (const { key, value } of started.takeStateWrites()) records.set(key, value);
-      // Older servers can read the state again.
       expect(records.get('time-corrected-by-a-newer-release')).toBeUndefined();
       const restarted = new Store({ clusterId: newCluster });
       restarted.load([...records].flatMap(([key, value]) => (value ? [{ key, value }] : [])));
@@ -242,11 +241,6 @@ describe('a restored data directory', () => {
         futures: [{ key: 'k' }, { key: 'pending' }],
         sessions: [{ session, atMs: fromMs + 60_000 }],
       });
-    });
-
-    test('keeps the earlier time for an older release, which could not read the other', async () => {
-      await restore(-dayMs, true);
-      await opened(1, (_, store) => expect(store.get('k')?.expiresAtMs).toBe(startMs + 20_000));
     });
   });
 
@@ -293,34 +287,28 @@ describe('a restored data directory', () => {
   });
 
   // Promise: numbers-are-never-reused
-  test.each([false, true])(
-    'gets what the restore writes, and nothing that the rules refuse (keepNumbers: %s)',
-    async (keepNumbers) => {
-      source.apply(source.write(1, resolveOperation('a/old', 'v')));
-      await source.save(file);
-      const { revision, timeMs } = source.store;
-      await restoreSnapshotFile({
-        ...options(),
-        keepNumbers,
-        changeFutures: ({ list, write }) => {
-          write(resolveOperation('a/old', 'refused'));
-          for (const { key } of list('a/*')) write(resolveOperation(`${key}/seen`, 'yes'));
-        },
-      });
-      await opened(1, (_, store) => {
-        if (!keepNumbers) {
-          // A stale read must not show the change with a revision that the old cluster has used.
-          expect([store.get('a/old/seen'), store.revision]).toEqual([undefined, revision]);
-          renumber(store, 3);
-        }
-        const next = (keepNumbers ? revision : floor) + 1;
-        expect(plain(store, 'a/old')).toMatchObject({ value: 'v' });
-        const written = { value: 'yes', producer: 'system:restore', changedAtMs: timeMs };
-        expect(plain(store, 'a/old/seen')).toMatchObject({ ...written, revision: next });
-        expect(store.revision).toBe(next);
-      });
-    },
-  );
+  test('gets what the restore writes, and nothing that the rules refuse', async () => {
+    source.apply(source.write(1, resolveOperation('a/old', 'v')));
+    await source.save(file);
+    const { revision, timeMs } = source.store;
+    await restoreSnapshotFile({
+      ...options(),
+      changeFutures: ({ list, write }) => {
+        write(resolveOperation('a/old', 'refused'));
+        for (const { key } of list('a/*')) write(resolveOperation(`${key}/seen`, 'yes'));
+      },
+    });
+    await opened(1, (_, store) => {
+      // A stale read must not show the change with a revision that the old cluster has used.
+      expect([store.get('a/old/seen'), store.revision]).toEqual([undefined, revision]);
+      renumber(store, 3);
+      const next = floor + 1;
+      expect(plain(store, 'a/old')).toMatchObject({ value: 'v' });
+      const written = { value: 'yes', producer: 'system:restore', changedAtMs: timeMs };
+      expect(plain(store, 'a/old/seen')).toMatchObject({ ...written, revision: next });
+      expect(store.revision).toBe(next);
+    });
+  });
 
   test('has all sessions and expired futures, even if there are many', async () => {
     const operations = Array.from({ length: 200 }, (_, at) =>

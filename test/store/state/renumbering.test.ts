@@ -11,11 +11,11 @@ beforeEach(() => {
 type Snapshot = ReturnType<typeof recordsOf>;
 
 /** Replaces the cluster's state by the restored snapshot, which has yet to apply an entry. */
-const load = (snapshot: Snapshot, keepNumbers = false): void => {
+const load = (snapshot: Snapshot): void => {
   cluster.store = new Store({ clusterId: 'restored' });
   cluster.store.load(snapshot);
   cluster.store.finishLoad();
-  cluster.store.prepareRestored({ keepAccess: true, keepNumbers });
+  cluster.store.prepareRestored({ keepAccess: true });
   cluster.disk.clear();
   for (const { key, value } of snapshot) cluster.disk.set(key, value);
 };
@@ -108,7 +108,7 @@ describe('after a restore', () => {
 describe('a server stops instead of diverging', () => {
   const differently = expect.objectContaining({
     code: 'DATA_FOREIGN',
-    message: expect.stringContaining('with the same release and options'),
+    message: expect.stringContaining('again on all servers'),
   });
 
   test('if its leader has kept the numbers', () => {
@@ -117,17 +117,7 @@ describe('a server stops instead of diverging', () => {
   });
 
   test('if it has kept the numbers, unlike its leader', () => {
-    load(recordsOf(cluster), /* keepNumbers */ true);
+    // Such a state has no record of its restore, like one that was never restored.
     expect(() => cluster.apply(command({ kind: 'renumber' }))).toThrow(differently);
   });
-});
-
-test('a restore that keeps the numbers leaves no record that older servers refuse', () => {
-  const hasRecord = (): boolean => recordsOf(cluster).some(({ key }) => key.startsWith('restored'));
-  expect(hasRecord()).toBe(false);
-  restore(recordsOf(cluster));
-  expect(hasRecord()).toBe(true);
-  const { revision } = cluster.store;
-  load(recordsOf(cluster), /* keepNumbers */ true);
-  expect([hasRecord(), cluster.store.revision]).toEqual([false, revision]);
 });

@@ -24,7 +24,7 @@ export type SeriesPlace = NonNullable<Header['series']>;
 
 interface Snapshot extends BackupFile {
   readonly savedAtMs: number;
-  /** Absent if the file is unreadable, or an earlier release has saved it. */
+  /** Absent if the file is unreadable, or was saved without it. */
   readonly series: SeriesPlace | undefined;
 }
 

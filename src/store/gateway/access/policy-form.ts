@@ -25,8 +25,7 @@ const tlsSchema = v.strictObject({
 });
 
 /**
- * A JWT algorithm. Ed25519 (RFC 9864) is stored under its older name EdDSA: servers of the first release know only that one, and all
- * servers must judge applied policies alike.
+ * A JWT algorithm. Ed25519 (RFC 9864) is stored under its older name EdDSA: the format of applied policies has only that one.
  */
 const algorithm = v.pipe(
   nonEmptyString,

@@ -45,7 +45,7 @@ export class Contacts {
     return isLinked(peer) && untilMs - (this.#heardAtMs.get(peer) ?? -Infinity) <= limits.silenceMs;
   }
 
-  /** The peer's smoothed delay. 0 for an older server, which reports none. */
+  /** The peer's smoothed delay. 0 until it has reported one. */
   delayMsOf(peer: number): number {
     return Math.max(this.#options.statusOf(peer)?.health?.delayMs ?? 0, this.#peaksMs.get(peer) ?? 0);
   }
@@ -70,7 +70,7 @@ export class Contacts {
     this.#hears = peers()
       .filter((peer) => this.#heardAtMs.has(peer))
       .sort((a, b) => a - b);
-    // An older server does not report whom it hears. The link to it closes a few seconds later, for lack of answers to pings.
+    // A peer that has not yet reported whom it hears counts as reached.
     this.#reaches = this.#hears.filter(
       (peer) => isLinked(peer) && statusOf(peer)?.health?.hears.includes(self) !== false,
     );

@@ -39,7 +39,7 @@ export class ClusterVersion {
     return lowest;
   }
 
-  /** Corrects the record. Every server does so, because one that ran an older release in between has lost its own. */
+  /** Corrects the record. Every server does so, because a stored state may lack the record although the leader's has it. */
   tick(): void {
     const { self, incarnation, commands } = this.#options;
     const store = this.#options.store();

@@ -5,12 +5,7 @@
  * its status. The list becomes the voters only while all of them are empty and have the same list. If a leader sends the log instead, its
  * first entry comes with the cluster's real founders.
  */
-import {
-  type PeerLogStatus,
-  type PeerPresence,
-  type PeerRefusal,
-  type PeerStatus,
-} from '../../peers/index.ts';
+import type { PeerLogStatus, PeerPresence, PeerRefusal, PeerStatus } from '../../peers/index.ts';
 import {
   asLogIndex,
   asMemberId,
@@ -23,6 +18,7 @@ import type { PeerWrite } from '../../disk/index.ts';
 import type { Store } from '../../state/index.ts';
 import type { Environment, Logger } from '../environment.ts';
 import type { MemberDescription } from './member-directory.ts';
+import type { OldPeers } from './old-peers.ts';
 
 /** How many of the listed servers must have answered before they found a cluster. */
 export type FoundWith = 'all' | 'majority';
@@ -39,7 +35,7 @@ const secondClusterMs = 15_000;
 /** The peer record with the name of a peer that has a history. It is on disk, because that peer may be down at the next start. */
 const historyKey = 'history';
 
-/** The peer record with the commit index of a leader before 0.3. Only releases up to 0.5 wrote it. */
+/** The peer record of a disk whose founders were taken from the file: the leader's commit index at that time. It is only read. */
 const committedKey = 'committed';
 
 /** What a listed peer has answered. A peer without an answer has not been reached. */
@@ -57,6 +53,7 @@ interface FoundingOptions {
   readonly join: boolean;
   readonly foundWith: FoundWith;
   readonly unreachableMembers: () => readonly MemberDescription[];
+  readonly oldPeers: OldPeers;
   readonly raft: Raft;
   readonly store: () => Store;
   readonly environment: Environment;
@@ -195,7 +192,9 @@ export class Founding {
 
   /** Why this server must not found a cluster now, and what to do about it. */
   #obstacle(): string | undefined {
-    const { self, listed } = this.#options;
+    const { self, listed, oldPeers } = this.#options;
+    const [oldPeerProblem] = oldPeers.problems;
+    if (oldPeerProblem !== undefined) return oldPeerProblem;
     if (this.#peerWithHistory !== undefined)
       return (
         `${this.#peerWithHistory} already belongs to a cluster, so this server waits to be added to it: list all servers in its ` +
@@ -238,7 +237,10 @@ export class Founding {
 
   /** What an empty server is waiting for, once that has taken longer than asking does. One with `join` is expected to wait. */
   get waitingFor(): string | undefined {
-    return this.#isEmpty && !this.#options.join && this.#askedForMs >= askMs ? this.#obstacle() : undefined;
+    const { join, oldPeers } = this.#options;
+    // A peer that is too old is reported whether or not this server is empty.
+    if (!this.#isEmpty || join || oldPeers.problems.length > 0) return undefined;
+    return this.#askedForMs >= askMs ? this.#obstacle() : undefined;
   }
 
   /** Call it before Raft gets a message. Returns false if Raft must not get it. */
@@ -286,12 +288,12 @@ export class Founding {
    * does not forget it.
    */
   get unreached(): readonly MemberDescription[] {
-    const { self, store, unreachableMembers } = this.#options;
+    const { self, store, unreachableMembers, oldPeers } = this.#options;
     const hasTakenPart = (id: number): boolean => store().announcedIncarnationOf(id) !== undefined;
     // A new server has not yet applied the starts of the others.
     if (!hasTakenPart(self.id)) return [];
     const wasAdded = (id: number): boolean => store().members.some(({ member }) => member === id);
-    return unreachableMembers().filter(({ id }) => !hasTakenPart(id) && !wasAdded(id));
+    return unreachableMembers().filter(({ id }) => !hasTakenPart(id) && !wasAdded(id) && !oldPeers.has(id));
   }
 
   /** Call it periodically. It logs each founder once. */

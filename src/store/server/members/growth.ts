@@ -4,10 +4,12 @@
  *
  * Nothing here is remembered, so any leader can continue. A shorter list removes no member.
  */
+import { tooOldReason } from '../../peers/index.ts';
 import type { CommandBody, Store } from '../../state/index.ts';
 import type { Commands } from '../requests/commands.ts';
 import type { MemberDescription } from './member-directory.ts';
 import { promotionLagMax, type Membership } from './membership.ts';
+import type { OldPeers } from './old-peers.ts';
 import type { PeerStatuses } from './peer-statuses.ts';
 
 /** The requester in the audit log. */
@@ -16,6 +18,7 @@ const askedBy = 'system:settings';
 interface GrowthOptions {
   readonly membership: Membership;
   readonly statuses: PeerStatuses;
+  readonly oldPeers: OldPeers;
   readonly commands: Commands;
   readonly store: () => Store;
 }
@@ -92,7 +95,10 @@ export class Growth {
 
   /** For operators: the listed servers that hold up others, or have not answered. */
   get warnings(): readonly string[] {
-    const { membership } = this.#options;
+    const { membership, oldPeers } = this.#options;
+    // Unlike a member, such a server has no status of its own that could say so.
+    const tooOld = membership.directory.listedNewcomers.filter(({ id }) => oldPeers.has(id));
+    if (tooOld.length > 0) return tooOld.map(({ name }) => tooOldReason(name));
     const isAbsent = ({ id }: MemberDescription): boolean => !membership.isReachable(id);
     const unfinished = [...this.#learners(), ...membership.directory.listedNewcomers];
     const absent = unfinished.filter(isAbsent).map(({ name }) => name);

@@ -72,7 +72,7 @@ export const diskRecordWrite = (
   value: asBytes({
     run: incarnation,
     diskId: Buffer.from(diskId).toString('hex'),
-    // Servers of the first release need `since`, the first start that the list covers.
+    // The stored format has `since`, the first start that the list covers.
     lineage: { since: 1, runs: lineage },
     before,
     isOneLine,

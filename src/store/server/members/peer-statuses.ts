@@ -9,7 +9,7 @@ interface Report {
   readonly status: PeerStatus;
   readonly atMs: number;
   readonly lag: number;
-  /** How far its clock is ahead of this server's. Undefined for older versions, which do not report it. */
+  /** How far its clock is ahead of this server's. */
   readonly clockAheadMs: number | undefined;
 }
 
@@ -44,8 +44,7 @@ export class PeerStatuses {
 
   /** Whether the member reached a leader, and kept up with the log, at its last report. */
   serves(member: number): boolean {
-    const status = this.statusOf(member);
-    return status !== undefined && (status.health?.serves ?? status.role !== 'candidate');
+    return this.statusOf(member)?.health?.serves === true;
   }
 
   /** The member's unapplied entries at its last report. Undefined if it has never reported. */
@@ -53,13 +52,13 @@ export class PeerStatuses {
     return this.#reports.get(member)?.lag;
   }
 
-  /** The members that it would found a cluster with. Undefined if it has never reported, and empty if its version does not say. */
+  /** The members that it would found a cluster with. Undefined if it has never reported. */
   listOf(member: number): readonly number[] | undefined {
     const status = this.#reports.get(member)?.status;
     return status && (status.listed ?? []);
   }
 
-  /** Undefined if the member uses the applied policies, or its version does not say. */
+  /** Undefined if the member uses the applied policies, or has never reported. */
   policyDigestOf(member: number): string | undefined {
     return this.#reports.get(member)?.status.policyDigest;
   }

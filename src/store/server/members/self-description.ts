@@ -1,6 +1,6 @@
 /** The status that a server reports to its gateways, its peers and operators. */
 import type { Feed } from '../../feed/index.ts';
-import type { PeerStatus } from '../../peers/index.ts';
+import { tooOldReason, type PeerStatus } from '../../peers/index.ts';
 import { notReadyPrefix, type ClusterStatus } from '../../../protocol/index.ts';
 import type { Raft } from '../../raft/index.ts';
 import type { Store } from '../../state/index.ts';
@@ -12,6 +12,7 @@ import type { Health } from '../health/health.ts';
 import type { Founding } from './founding.ts';
 import type { Growth } from './growth.ts';
 import type { Membership } from './membership.ts';
+import type { OldPeers } from './old-peers.ts';
 import type { PolicyAgreement } from './policy-agreement.ts';
 import type { ServerOptions, ServerStatus } from '../options.ts';
 import type { ServerIdentity } from '../port.ts';
@@ -26,6 +27,7 @@ export interface SelfDescriptionParts {
   readonly store: () => Store;
   readonly membership: Membership;
   readonly founding: Founding;
+  readonly oldPeers: OldPeers;
   readonly growth: Growth;
   readonly policyAgreement: PolicyAgreement;
   readonly health: Health;
@@ -71,9 +73,13 @@ export class SelfDescription {
     const { options, raft, store, membership, founding, growth, policyAgreement, gateways, isDraining } =
       this.#parts;
     const { stall, report } = this.#parts.health;
-    const stallWarnings =
-      stall === undefined ? [] : [`${notReadyPrefix}it ${stall.problem}: ${stall.advice}`];
     const raftStatus = raft.status();
+    // The status of a peer that is too old says what to do.
+    const hasOtherAdvice = raftStatus.leader === undefined && this.#parts.oldPeers.problems.length > 0;
+    const stallWarnings =
+      stall === undefined
+        ? []
+        : [`${notReadyPrefix}it ${stall.problem}${hasOtherAdvice ? '' : `: ${stall.advice}`}`];
     const growthWarnings = raftStatus.role === 'leader' ? growth.warnings : [];
     return ownStatus(raftStatus, membership.isLearner, {
       name: options.self.name,
@@ -101,15 +107,19 @@ export class SelfDescription {
   }
 
   clusterStatus(): ClusterStatus {
-    const { options, raft, store, membership, statuses } = this.#parts;
+    const { options, raft, store, membership, statuses, oldPeers } = this.#parts;
     const { self, clusterId, environment } = options;
-    return statuses.clusterStatus(
+    const status = statuses.clusterStatus(
       membership.directory.current,
       { id: self.id, status: this.#ownStatus() },
       raft.status().leader,
       { clusterId, epoch: store().epoch, revision: store().revision },
       environment.monotonicMs(),
     );
+    const members = status.members.map((member) =>
+      oldPeers.has(member.id) ? { ...member, warnings: [tooOldReason('it')] } : member,
+    );
+    return { ...status, members };
   }
 
   /** The status for operators and tests. */

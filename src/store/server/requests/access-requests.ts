@@ -177,7 +177,7 @@ const commandOf = (request: AccessChangeRequest): AccessCommand => {
         by,
         document,
         ...(ifRevision !== undefined && { ifRevision }),
-        // Charges each value to the principal that wrote it. The flag is absent only in commands of older servers.
+        // Charges each value to the principal that wrote it. Stored commands may lack the flag.
         strictQuotas: true,
         ...(byServer && { byServer }),
       };

@@ -1,12 +1,11 @@
 /**
  * Asks the servers whether they can use new policies, before these go into the log. Each server reads its own revocation lists, so only
- * that server can tell. All reachable servers must agree, and they must
- * be a majority.
+ * that server can tell. All reachable servers must agree, and they must be a majority.
  *
  * A `PolicyTrial` holds the policies to check.
  */
 import type { Failure } from '../../../protocol/index.ts';
-import { type PolicyAnswer, type PolicyQuestion, type PolicyTrial } from '../../peers/index.ts';
+import type { PolicyAnswer, PolicyQuestion, PolicyTrial } from '../../peers/index.ts';
 import type { Membership } from '../members/membership.ts';
 import type { Outgoing } from '../outgoing.ts';
 import type { InFlight } from './in-flight.ts';

@@ -2,7 +2,7 @@
  * Lists the open awaits of the whole cluster. The server queries the members in the order of their ids until the page is full, and
  * reports those that do not answer.
  */
-import { type WaitsAnswer, type WaitsQuestion } from '../../peers/index.ts';
+import type { WaitsAnswer, WaitsQuestion } from '../../peers/index.ts';
 import { limits } from '../../../protocol/index.ts';
 import type { AnswerBody, OpenAwait, RequestOf, SilentServer } from '../../../protocol/index.ts';
 import type { Membership } from '../members/membership.ts';

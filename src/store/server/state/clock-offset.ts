@@ -6,7 +6,7 @@
  */
 import type { PeerWrite } from '../../disk/index.ts';
 
-/** These are among the records about peers, where older versions ignore them. */
+/** These are among the records about peers, whose readers ignore unknown keys. */
 const recordKey = 'clock';
 const measuredAtKey = 'clock-measured-at';
 

@@ -32,8 +32,6 @@ export interface RestoredFutures {
 export interface RestoreOptions {
   /** Whether the snapshot's policies and revocations are kept. Otherwise the policy file applies. Default: true. */
   readonly keepAccess?: boolean;
-  /** Whether revisions and generations continue from the snapshot's, so that older releases can run the cluster. Default: false. */
-  readonly keepNumbers?: boolean;
   /**
    * Called if the snapshot has policies that stay in force. May return other policies to replace them, as canonical JSON. An
    * exception ends the restore.
@@ -165,14 +163,10 @@ const restoredFuturesOf = (store: Store, written: Operation[]): RestoredFutures 
 /** Lets the caller change futures, and returns the records that differ from the snapshot's. */
 const changedRecords = (
   store: Store,
-  { changeFutures, keepNumbers }: Pick<RestoreOptions, 'changeFutures' | 'keepNumbers'>,
+  { changeFutures }: Pick<RestoreOptions, 'changeFutures'>,
   info: SnapshotFileInfo,
 ): readonly StateWrite[] => {
   const written: Operation[] = [];
-  if (keepNumbers === true) {
-    changeFutures?.(restoredFuturesOf(store, written), info);
-    return store.takeStateWrites();
-  }
   // The new revisions are not known yet. So the changes to this store are only a rehearsal, which the first log entry repeats.
   const prepared = store.takeStateWrites();
   changeFutures?.(restoredFuturesOf(store, written), info);
@@ -219,7 +213,6 @@ export const restoreInto = async (
   const policies = keepAccess && access !== undefined ? options.changePolicies?.(access, info) : undefined;
   store.prepareRestored({
     keepAccess,
-    keepNumbers: options.keepNumbers ?? false,
     timeDoubtMs: Math.abs(info.timeAheadMs ?? 0),
     ...(policies && { policies }),
   });

@@ -33,7 +33,7 @@ export const recordEvents = (
   const effectiveNotes = notes.filter(({ operation }) => results[operation]?.unchanged === false);
   if (effectiveNotes.length === 0) return;
   const { epoch, timeMs, generationFloor } = tables.counters;
-  // `lastNumber` is the proposing server's count. It is higher if this server skipped events while it ran an older version.
+  // `lastNumber` is the proposing server's count. It is higher if this server's stored state lacks the events of some entries.
   const previousNumber = Math.max(lastNumber, lastEventOf(tables));
   const operations = effectiveNotes.map(({ fields }, index) => {
     const number = previousNumber + 1 + index;

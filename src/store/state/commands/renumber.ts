@@ -13,7 +13,7 @@ import { write } from './writes.ts';
 
 /**
  * Time stays ahead of a cluster that averages fewer than 100,000 changes a second between two restores. A larger factor would give
- * revisions 16 digits, and the event ids that older clients accept have at most 15.
+ * revisions 16 digits, and some clients accept at most 15 in an event id.
  */
 const numbersPerMs = 100;
 
@@ -41,11 +41,11 @@ const restoredDifferently = (thisServer: string, leader: string): FuturestoreErr
   new FuturestoreError(
     'DATA_FOREIGN',
     `This server's data was restored ${thisServer}, but the leader's ${leader}: ` +
-      'restore the snapshot again on all servers, with the same release and options',
+      'restore the snapshot again on all servers, with this release',
   );
 
 const withNewNumbers = 'with new revisions';
-const withOldNumbers = 'by an older release or with --keep-numbers';
+const withOldNumbers = "with the snapshot's revisions";
 
 /**
  * Call it before the entry's time and commands are applied. A leader begins its entries with `renumber` until it has applied one, so the

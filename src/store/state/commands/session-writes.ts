@@ -70,10 +70,7 @@ export const rememberedAnswer = (tables: Tables, sent: SessionWrite): Answer | u
   return remembered && repeatedAnswer(remembered, requestHash(sent.operations));
 };
 
-/**
- * Refuses a sequence number that is reused for other operations. Servers of the first release lack this check. It changes no state, so a
- * mixed cluster does not diverge.
- */
+/** Refuses a sequence number that is reused for other operations. A stored answer without a hash is not checked. */
 const repeatedAnswer = (remembered: RememberedWrite, hash: number): Answer => {
   const { sequence, answer, requestHash: firstHash } = remembered;
   if (firstHash === hash || firstHash === unknownHash || hash === unknownHash) return answer;

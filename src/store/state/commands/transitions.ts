@@ -34,7 +34,7 @@ export interface WriteContext {
   readonly restoreFloor: number;
   /** The author to store with the values of the listed keys. */
   readonly authorship?: Authorship | undefined;
-  /** Whether `supersede` without a TTL ends the TTL of an equal value. Commands of older servers keep it. */
+  /** Whether `supersede` without a TTL ends the TTL of an equal value. A stored command without this flag keeps it. */
   readonly isRevised?: true | undefined;
 }
 

@@ -5,7 +5,7 @@
  * checked here, against the policies and revocations in force at its position in the log.
  *
  * A revocation that has ended has no effect here, but its record stays, because cluster time may be ahead. The gateways enforce it until its
- * end by the wall clock too. Older servers drop such records, which changes no result.
+ * end by the wall clock too. A stored state may lack such records, which changes no result.
  */
 import { noBytes } from '../../../lib/values/index.ts';
 import {

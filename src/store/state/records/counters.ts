@@ -25,7 +25,7 @@ export interface Counters {
    * does not know who is a member.
    */
   members: readonly number[];
-  /** The lowest peer protocol version of the members, as a server last saw them. 0 if one did not keep this number. */
+  /** The lowest peer protocol version of the members, as a server last saw them. 0 until it is recorded. */
   clusterVersion: number;
 }
 

@@ -1,6 +1,6 @@
 /**
  * The records by which a restored cluster avoids the revisions and generations of the cluster that it replaces. A cluster that was never
- * restored has none of them, so its state is the same as on servers of earlier releases. `commands/renumber.ts` uses them.
+ * restored has none of them. `commands/renumber.ts` uses them.
  */
 import {
   encodeMessage,
@@ -25,7 +25,6 @@ type Renumbering =
 export class RenumberingTable extends SingleRecord<Renumbering> {
   constructor() {
     super({
-      // An older server refuses a state with an unknown record, and quotes this key as the reason.
       recordKey: 'restored-by-a-newer-release',
       encode: (row) =>
         encodeMessage(
@@ -56,7 +55,6 @@ export class RenumberingTable extends SingleRecord<Renumbering> {
 export class TimeDoubtTable extends SingleRecord<{ readonly laterByMs: number }> {
   constructor() {
     super({
-      // An older server would keep the earlier time and so diverge. Instead it refuses the state, and quotes this key.
       recordKey: 'time-corrected-by-a-newer-release',
       encode: ({ laterByMs }) =>
         encodeMessage(messages.log.TimeDoubtRecord, { laterByMs: numberToSend(laterByMs) }),

@@ -2,8 +2,7 @@
  * The keys with which all servers encrypt TLS session tickets of agents, so that an agent can resume its TLS session at
  * any server. They are secret: whoever has them can read the tickets and take over the sessions.
  *
- * A cluster's first keys also give it its founding id. Every version's first leader draws them at random, so the id needs no command of
- * its own, which older servers could not read.
+ * A cluster's first keys also give it its founding id. The first leader draws them at random, so the id needs no command of its own.
  */
 import { createHash } from 'node:crypto';
 import { encodeMessage, receivedNumber, messages, numberToSend } from '../../../protocol/index.ts';
@@ -17,7 +16,7 @@ export interface TicketKeys {
   readonly keys: Uint8Array;
   /** Cluster time when the keys were set. */
   readonly madeAtMs: number;
-  /** Undefined if an older version has replaced the first keys. */
+  /** Undefined if later keys were stored without it. */
   readonly foundingId: string | undefined;
 }
 

@@ -23,7 +23,7 @@ const pendingOf = (future: Future | undefined): number => (future?.state === 'pe
 
 const keysOf = (future: Future | undefined): number => (future === undefined ? 0 : 1);
 
-/** Rejections count in UTF-16 units, because servers of the first release do so, and all must get the same result. */
+/** Rejections count in UTF-16 units, because a stored log must replay with the same result. */
 const storedBytesOf = (future: Pick<Future, 'value' | 'rejection'> | undefined): number =>
   (future?.value?.length ?? 0) +
   (future?.rejection === undefined ? 0 : future.rejection.code.length + future.rejection.message.length);
@@ -144,7 +144,7 @@ export class Usage {
 export class QuotaCheck {
   readonly #principal: string;
   readonly #limits: Quotas;
-  /** False while the cluster still applies the first release's more lenient rule for stored bytes. */
+  /** False while the cluster still applies the lenient rule for stored bytes: until a command has `strictQuotas`. */
   readonly #strict: boolean;
   /** The principal's totals, including the operations that have been checked so far. */
   #pending: number;
@@ -191,7 +191,7 @@ export class QuotaCheck {
   /** The byte quota also applies to a new pending future, because settling that future later will add bytes without any check. */
   #isSubjectToByteQuota(pendingChange: number, bytesChange: number): boolean {
     if (this.#strict) return pendingChange > 0 || bytesChange > 0;
-    // The first release adds the two changes. So a declaration that replaces a value passes: the freed bytes outweigh the pending future.
+    // The lenient rule adds the two changes. So a declaration that replaces a value passes: the freed bytes outweigh the pending future.
     return pendingChange + bytesChange > 0;
   }
 

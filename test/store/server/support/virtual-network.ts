@@ -53,6 +53,8 @@ export class VirtualNetwork {
   /** The reasons of all refusals between servers, in order. */
   readonly refusals: string[] = [];
   readonly #lost = new Map<string, (batch: PeerBatch) => boolean>();
+  /** The members that stand for a release that is too old. */
+  readonly tooOld = new Set<number>();
   delayMs = 1;
   /** The bandwidth of each link, for entries and forwarded commands. */
   bytesPerSecond = Infinity;
@@ -71,6 +73,8 @@ export class VirtualNetwork {
     const [sender, receiver] = [this.#sides.get(from), this.#sides.get(to)];
     if (!sender?.events || !receiver?.events || this.#cut.has(`${from}>${to}`)) return 'down';
     if (!sender.members.has(to)) return 'down';
+    if (this.tooOld.has(from)) return 'down';
+    if (this.tooOld.has(to)) return { reason: 'too old', removed: false, isTooOld: true };
     const refusal = receiver.endpoint.acceptPeer(from as MemberId, sender.endpoint.presence);
     if (receiver.members.has(from) || refusal !== undefined) return refusal;
     return { reason: `member ${from} is no member`, removed: false };
