@@ -53,6 +53,7 @@ class futurestore::package {
     }
 
     $installs_file = $file and $file['version'].regsubst('~', '-') != $installed
+    $changes_version = $installed and ($installs_file or $upgrade)
     if $futurestore::repository::import_key and ($installs_file or $upgrade) {
       exec { 'import the key of futurestore':
         command  => $futurestore::repository::import_key,

@@ -7,8 +7,7 @@
 #   The group whose members may use the relay, with all of the node's permissions. Default: Puppet's group on the Puppet server, and
 #   root elsewhere.
 # @param published_facts
-#   The facts that selectors can use, such as `os.family`. Default: the operating system's name, family and release. An older relay
-#   does not start with this setting, so upgrade all relays first.
+#   The facts that selectors can use, such as `os.family`. Default: the operating system's name, family and release.
 # @param proxy
 #   The HTTP proxy through which the node reaches the servers, such as `http://proxy.example.com:3128`.
 class futurestore::relay (

@@ -23,6 +23,15 @@ class futurestore::server (
       fail("${certname} is not a Futurestore server: add it to futurestore::servers in Hiera")
     }
 
+    # The new package restarts this server, which the others would then refuse.
+    $installed = $facts.dig('futurestore', 'installed')
+    if $members.length > 1 and $futurestore::package::changes_version and $installed =~ /\A0\.[0-4]\./ {
+      fail(@("END"/L))
+        ${certname} runs Futurestore ${installed}, and servers before 0.5 cannot work beside this release. Upgrade with the module of \
+        0.5 first. Or disable Puppet on all servers, stop futurestore-server on all, install the new package on each, and enable Puppet
+        |-END
+    }
+
     # A restored cluster needs a new id. It depends on the checksum, so servers with different snapshots cannot form a cluster.
     $restore = futurestore::restore_settings()
     $first_id = $settings.get('cluster.id', sha256("futurestore ${futurestore::cluster}")[0, 32])

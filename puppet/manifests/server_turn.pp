@@ -36,7 +36,7 @@ class futurestore::server_turn (
   # A new package restarts the server by itself. This stand-in is refreshed first, so the turn covers that restart, too. It counts as
   # stopped where no turn can be had, since the relay is started only after the package.
   $archive = getvar('futurestore::package::archive')
-  if ($archive or getvar('futurestore::package::upgrade')) and $facts.get('futurestore.installed') {
+  if $futurestore::package::changes_version {
     $upgrade = [Service['futurestore-upgrade']]
     service { 'futurestore-upgrade':
       provider  => base,

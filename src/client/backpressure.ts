@@ -16,7 +16,7 @@ const resumeBelowShare = 0.25;
 
 export class Backpressure {
   #mode: 'limited' | 'interrupted' | 'unlimited' = 'limited';
-  /** The target of the first catch-up since the subscription was last caught up. Older servers name none. */
+  /** The target of the first catch-up since the subscription was last caught up. */
   #firstTarget: number | undefined;
 
   /** The subscription was suspended before it had caught up. */

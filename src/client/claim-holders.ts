@@ -2,7 +2,7 @@
  * Tells apart clients that claim under one name, such as replicas with one certificate.
  *
  * Such a claim is marked: its content type names the holder's session. The store then finds another replica's value different, and refuses
- * it. Claimants that renew by name, among them those of earlier releases, repeat the content type that they find.
+ * it. Claimants that renew by name repeat the content type that they find.
  *
  * Another client with the name may take the claim over, in a new generation, once nobody relies on it:
  * - With a TTL, the holder was promised that time, even if it is cut off. So it must remove its mark, which it does when it is closed.

@@ -209,8 +209,7 @@ export class Client extends AdminClient {
    * Waits until `atLeast` keys that match the pattern have values, or `atLeast` of the alternatives are complete (default 1).
    * The result has all that are complete at that moment.
    *
-   * Throws FutureRejectedError only when too few alternatives are left, TimedOutError after `timeoutMs`, and
-   * VERSION_NOT_SUPPORTED if the server is too old to know such awaits.
+   * Throws FutureRejectedError only when too few alternatives are left, and TimedOutError after `timeoutMs`.
    */
   awaitMany(pattern: string, options?: AwaitManyOptions): Promise<readonly Future[]>;
   awaitMany(alternatives: Alternatives, options?: AwaitManyOptions): Promise<readonly AwaitedAlternative[]>;
@@ -247,7 +246,7 @@ export class Client extends AdminClient {
    * A claim that may have expired is never reported as won. Without `as`, only one running client wins, even if others have its name.
    */
   async claim(key: string, options: ClaimOptions = {}): Promise<ClaimResult> {
-    // Only a relay of an earlier release reports a win without its generation.
+    // A win always has its generation.
     return this.#claims.claim(key, options) as Promise<ClaimResult>;
   }
 
@@ -402,7 +401,7 @@ export class Client extends AdminClient {
 
   /**
    * Opens a stream to the relay of an order's node, and resolves when the relay serves it. The stream resumes by itself after a lost
-   * connection. TIMED_OUT if the node is offline or its relay is too old, and VERSION_NOT_SUPPORTED if a server is too old.
+   * connection. TIMED_OUT if the node is offline.
    */
   async openStream(request: StreamRequest): Promise<Stream> {
     const { timeoutMs = this.#timeoutMs, signal } = request;

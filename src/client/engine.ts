@@ -108,7 +108,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       },
     });
     this.#connection = new Connection(environment, this.#timers, options, {
-      // The socket is open. The first requests are sent with the hello, before the server's welcome.
+      // The socket is open. The first reads are sent with the hello, before the server's welcome.
       dialed: (link) => {
         this.#useLink(link);
         this.#send();
@@ -344,7 +344,6 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     }
     this.#outbox.welcomed(server);
     this.rewinds.welcomed(server);
-    this.#recovery.watchOpening();
     this.streams.linked(link, server);
     this.#scheduleFlush();
   }
@@ -426,7 +425,8 @@ export class Engine implements PendingOwner, SubscriptionOwner {
         ? protocolLimits.frameBytesBeforeHelloMax - helloBytes - link.tokenBytes
         : this.#outbox.limits.frameBytesMax;
       this.#recovery.abandonIfUnsafe(nowMs);
-      const openSessionRequest = this.#recovery.startOpening();
+      // A server that the client then refuses must neither create the session nor keep it alive.
+      const openSessionRequest = link.isWelcomeReceived ? this.#recovery.startOpening() : undefined;
       const requests = this.#outbox.nextRequests(openSessionRequest, bytesLeft, nowMs);
       if (requests.length === 0 && !isFirstFrame) return;
       link.send(requests);

@@ -27,8 +27,7 @@ export interface MirrorState {
 }
 
 /** A subscription, at the servers or through a relay, that reports `caught_up` after each exact state. */
-export type MirrorSource = AsyncIterable<SubscriptionEvent> &
-  Pick<Subscription, 'isExact' | 'return'> & { readonly isCurrent?: boolean };
+export type MirrorSource = AsyncIterable<SubscriptionEvent> & Pick<Subscription, 'isExact' | 'return'>;
 
 export interface MirrorPort {
   readonly environment: Pick<ClientEnvironment, 'now' | 'setTimer' | 'clearTimer' | 'defer'>;
@@ -130,11 +129,6 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
     if (this.#state === undefined || !isSameState(this.#state, state)) this.#state = state;
     this.#isStateOutdated = false;
     return this.#state;
-  }
-
-  /** @internal Whether changes arrive as they happen. Unlike `isCurrent`, it stays true while an older server has yet to confirm a state. */
-  get isLive(): boolean {
-    return this.#subscription.isCurrent ?? this.#isCurrent;
   }
 
   /** @internal For `futurestore sync`: the keys whose values an earlier process has left in the files. Call it before the first state. */
@@ -284,7 +278,7 @@ export class Mirror implements AsyncIterableIterator<MirrorState, undefined> {
   }
 
   #observe(): void {
-    this.#renewals?.observe(this.#isCurrent || this.isLive, this.#environment.now());
+    this.#renewals?.observe(this.#isCurrent, this.#environment.now());
   }
 
   #dropUnrenewed(): void {

@@ -10,11 +10,17 @@
  * So the numbers follow the order of sending, and an urgent write can overtake the queued ones without disturbing them.
  */
 import { Queue, TransientMap } from '../lib/collections/index.ts';
-import { limits as protocolLimits } from '../protocol/index.ts';
-import type { FuturestoreError, ProtocolLimits, Request, RequestBody, Welcome } from '../protocol/index.ts';
+import {
+  FuturestoreError,
+  limits as protocolLimits,
+  requestKinds,
+  staleSnapshotLevel,
+} from '../protocol/index.ts';
+import type { ProtocolLimits, Request, RequestBody, Welcome } from '../protocol/index.ts';
 import type { ClientEnvironment } from './base/index.ts';
 import { PauseProbes } from './pause-probes.ts';
 import { Pending, writeSessionLostError, requestBytesWith, tooLarge } from './requests.ts';
+import type { RequestContent } from './requests.ts';
 import type { Session } from './session.ts';
 import type { Subscription } from './subscription.ts';
 import { WriteBarriers } from './write-barriers.ts';
@@ -67,6 +73,8 @@ export class Outbox {
   #awaitsInFlight = 0;
   #nextId = 1;
   #limits: ProtocolLimits = defaultLimits;
+  /** Undefined until the server's welcome has arrived on this link. */
+  #serverLevel: number | undefined;
 
   constructor(
     session: Session,
@@ -85,6 +93,7 @@ export class Outbox {
 
   /** Call it when the server's welcome arrives. */
   welcomed(server: Welcome): void {
+    this.#serverLevel = server.level ?? 1;
     this.#limits = server.limits;
   }
 
@@ -155,6 +164,7 @@ export class Outbox {
    * again for the next link.
    */
   clear(): void {
+    this.#serverLevel = undefined;
     this.#controls.clear();
     this.#resentWrites.clear();
     this.#urgentWrites.clear();
@@ -259,6 +269,7 @@ export class Outbox {
         this.#refuse(pending, refusal);
         continue;
       }
+      if (this.#serverLevel === undefined && !mayPrecedeWelcome(pending.content)) return bytesLeft;
       if (pending.bytes > bytesLeft) return bytesLeft;
       const isAwait = pending.content.kind === 'await';
       if (isAwait && this.#awaitsInFlight >= awaitsMax) return bytesLeft;
@@ -285,6 +296,8 @@ export class Outbox {
     if (bytes > frameBytesMax) return tooLarge(content, bytes, frameBytesMax);
     // A write's `name` is a session and sequence number that the caller has chosen. It cannot be sent in any other session.
     if (name !== undefined && name.session !== this.#session.id) return writeSessionLostError(content);
+    if (mentionsStaleSnapshot(content) && (this.#serverLevel ?? Infinity) < staleSnapshotLevel)
+      return new FuturestoreError('VERSION_NOT_SUPPORTED', 'a server of 0.5 does not know the option stale');
     return undefined;
   }
 
@@ -326,6 +339,14 @@ export class Outbox {
     return this.#session.nextSequence;
   }
 }
+
+/** A server of 0.5 refuses the field, also if it is false. `snapshot.ts` then asks without it. */
+const mentionsStaleSnapshot = (content: RequestContent): boolean =>
+  content.kind === 'snapshot_read' && content.stale !== undefined;
+
+/** The welcome may show that the client must refuse the server, and by then nothing may have taken effect there. */
+const mayPrecedeWelcome = (content: RequestContent): boolean =>
+  requestKinds[content.kind].effect === 'read' && !mentionsStaleSnapshot(content);
 
 /** The strings that add to a control request's size. */
 const textsOf = (body: RequestBody): readonly string[] => {

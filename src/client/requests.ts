@@ -303,13 +303,8 @@ export const writeSessionLostError = (content: RequestContent): FuturestoreError
   );
 
 /**
- * Whether a retry can fail like this although an earlier attempt, whose answer was lost, has succeeded:
- * - If the policies have changed in between, a server of 0.3, or beside one, refuses the retry before it looks up the earlier answer.
- * - Servers of 0.3 check the size limit and a policy file's quotas before the log. Only the log's refusals name an operation.
- * - A successful `acl_apply` changes the policies' revision, so its own retry fails the `ifRevision` condition.
+ * Whether a retry can fail like this although an earlier attempt, whose answer was lost, has succeeded. A successful `acl_apply` changes the
+ * policies and their revision, so its own retry may be denied, or fail the `ifRevision` condition. A write gets its remembered answer instead.
  */
-export const concernsOnlyThisAttempt = ({ kind }: RequestContent, { code, operation }: Failure): boolean => {
-  if (code === 'QUOTA_EXCEEDED') return operation === undefined;
-  if (kind === 'write') return code === 'PERMISSION_DENIED' || code === 'VALUE_TOO_LARGE';
-  return kind === 'acl_apply' && (code === 'PERMISSION_DENIED' || code === 'PRECONDITION_FAILED');
-};
+export const concernsOnlyThisAttempt = ({ kind }: RequestContent, { code }: Failure): boolean =>
+  kind === 'acl_apply' && (code === 'PERMISSION_DENIED' || code === 'PRECONDITION_FAILED');

@@ -9,7 +9,7 @@ export const firstEpoch = 1;
 /** The floor cannot change during a connection, because a restore stops all servers. */
 const floors = new WeakMap<Welcome, number>();
 
-/** 0 if the cluster was never restored, or the server is too old to tell. */
+/** 0 if the cluster was never restored. */
 export async function restoreFloorOf(
   state: ClientState,
   askClock: (convert: (body: AnswerBody) => number) => Promise<number>,

@@ -48,7 +48,7 @@ async function firstPart(sender: RequestSender, options: SnapshotOptions): Promi
 }
 
 /**
- * A server before 0.6 sends its own state if it has no leader, and does not say so. But it tells the time only when it has applied all
+ * A server of 0.5 sends its own state if it has no leader, and does not say so. But it tells the time only when it has applied all
  * acknowledged writes, so a later snapshot on the same connection has them.
  */
 async function confirmedFirstPart(

@@ -98,7 +98,7 @@ export const whyQueued = async (
   if (explanationFuture?.state === 'resolved') return textOf(explanationFuture);
   return isNew
     ? 'the request is queued'
-    : 'no server has answered the request: if the leader runs an older release, upgrade it (see futurestore status)';
+    : 'no server has answered the request: check the leader with futurestore status';
 };
 
 /**

@@ -283,7 +283,7 @@ export interface AccessState {
   readonly revision: number;
   /** The policy document as canonical JSON; empty if none has been applied. */
   readonly document: Uint8Array;
-  /** At revision 0, the answering server's policy file in the same form. Absent if that server is older, or the file too large to apply. */
+  /** At revision 0, the answering server's policy file in the same form. Absent if the file is too large to apply. */
   readonly fileDocument?: Uint8Array;
   readonly revocations: readonly RevocationRecord[];
 }
@@ -431,10 +431,10 @@ export interface Welcome {
   readonly endpoints: readonly string[];
   /**
    * Random, and fixed when the cluster is founded or restored, so it tells clusters with the same id apart. Since level 12. Absent: the
-   * server has no data yet, or an older version founded the cluster.
+   * server has no data yet, or its stored state has no such id.
    */
   readonly foundingId?: string;
-  /** The server's own level. Since level 5. Absent: the server is older. */
+  /** The server's own level. Since level 5. Absent: the server is older, and the client refuses it. */
   readonly level?: number;
   /** The policy variables of the client's identity. Since level 6. */
   readonly variables?: Readonly<Record<string, string>>;

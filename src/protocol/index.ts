@@ -54,6 +54,7 @@ export {
   restoreFloorLevel,
   foundingIdLevel,
   serverLevelLeast,
+  staleSnapshotLevel,
 } from './levels.ts';
 export { StreamPacer } from './stream-pacer.ts';
 export { recordCost, streamLimits, streamProblem, windowWithin } from './stream-packets.ts';

@@ -24,6 +24,8 @@
  */
 export const protocolLevel = 16;
 
+export const staleSnapshotLevel = 16;
+
 export const restoreFloorLevel = 14;
 
 export const catchingUpLevel = 13;

@@ -190,9 +190,7 @@ describe('turn', () => {
   test('does not wait in silence if no server grants turns', async () => {
     const { stderr } = await runCommand(['turn', 't', '--', 'true'], { client: slowly(undefined, 6).client });
     expect(stderr.split('\n')[0]).toBe('futurestore: da1 waits for its turn of t: the request is queued');
-    expect(stderr).toMatch(
-      /no server has answered the request: if the leader runs an older release, upgrade it/,
-    );
+    expect(stderr).toMatch(/no server has answered the request: check the leader with futurestore status/);
   });
 
   test.each([

@@ -112,13 +112,13 @@ describe('a claim with a TTL', () => {
       { won: false, winner: 'db2' },
     ];
     const ask = () => Promise.resolve(answers.shift() ?? expect.unreachable());
-    expect(await claimThroughRelay(key, 5_000, ask)).toEqual({ won: false, winner: 'db2' });
+    expect(await claimThroughRelay(key, ask)).toEqual({ won: false, winner: 'db2' });
   });
 
-  test('is timed by the command if the relay is too old to do that', async () => {
-    const ask = () => Promise.resolve({ won: true, winner: 'web1' });
-    expect((await claimThroughRelay(key, 60_000, ask)).validForMs).toBeLessThan(60_000);
-    expect(await claimThroughRelay(key, 1, ask).catch((error: unknown) => describeError(error))).toEqual({
+  test('fails if it has expired twice on the way from the relay', async () => {
+    const expired = { valid_for_ms: 1, valid_until: new Date(0).toISOString() };
+    const ask = () => Promise.resolve({ won: true, winner: 'web1', generation: 1, ...expired });
+    expect(await claimThroughRelay(key, ask).catch((error: unknown) => describeError(error))).toEqual({
       line: expect.stringMatching(/claim it with a longer TTL$/) as string,
       exit: 4,
     });

@@ -390,13 +390,15 @@ describe('no false alarms', () => {
   });
 
   test.each([
-    { dial: 'a quick dial', waitMs: 900, pauseMs: 0, requests: ['open_session'] },
+    { dial: 'a quick dial', waitMs: 900, pauseMs: 0, requests: ['get'] },
     { dial: 'a dial with an extra one beside it', waitMs: 1_100, pauseMs: 0, requests: [] },
     { dial: 'a slow dial', waitMs: 0, pauseMs: 1_500, requests: [] },
   ])('before the welcome, $dial carries $requests', async ({ waitMs, pauseMs, requests }) => {
     const { world, client, servers, a } = cluster();
     for (const server of servers) Object.assign(server, { frozen: true, welcome: undefined, handle: ignore });
+    watch(client.get('k'));
     watch(client.resolve('k', 'x'));
+    watch(client.applyPolicies(Buffer.from('{}')));
     await world.advance(waitMs);
     world.pause(pauseMs);
     a.frozen = false;

@@ -153,7 +153,7 @@ describe.each([
     await expect(take(store, 'c', leftover(false))).rejects.toThrow('enough');
   });
 
-  test('of a program of an earlier release is waited for, and is taken over when that has failed', async () => {
+  test('whose stored request names no holder is waited for, and is taken over when that has failed', async () => {
     const store = new TurnStore();
     const asked = resolveOperation(keys.request, '{"at_most":1}', { supersede: true });
     store.apply([declareOperation(keys.atWork), asked, declareOperation(keys.granted)], 'old');
@@ -163,7 +163,7 @@ describe.each([
     expect((await take(store, 'b')).isLeftOver).toBe(true);
   });
 
-  test('is not released by a lost program after one of an earlier release has taken it over', async () => {
+  test('is not released by a lost program after a writer that names no holder has taken it over', async () => {
     const store = new TurnStore();
     const lost = await take(store);
     store.map = store.map.withoutSession('a');

@@ -14,7 +14,7 @@ const serves = (request: Request): AnswerBody | undefined =>
   request.body.kind === 'write' ? written(request.body.sequence) : opensSessions(request);
 
 describe('the session', () => {
-  test('is opened together with hello if there is a write, which is sent when the session is open', async () => {
+  test('is opened after the welcome if there is a write, which is sent when the session is open', async () => {
     const world = new World();
     const server = world.server('wss://a');
     server.handle = serves;
@@ -22,8 +22,8 @@ describe('the session', () => {
     const get = watch(client.get('a'));
     const write = watch(client.resolve('a/b', 'x'));
     await world.settle();
-    expect(server.connection.frames).toHaveLength(2);
-    expect(server.connection.requests.map(({ body }) => body.kind)).toEqual(['open_session', 'get', 'write']);
+    const kinds = server.connection.frames.map(({ requests }) => requests.map(({ body }) => body.kind));
+    expect(kinds).toEqual([['get'], ['open_session'], ['write']]);
     expect(server.connection.of('open_session')[0]?.body).toEqual({
       kind: 'open_session',
       session: '01'.repeat(16),
@@ -66,7 +66,7 @@ describe('the session', () => {
     expect(server.connections.flatMap((connection) => connection.of('open_session'))).toEqual([]);
   });
 
-  test('is resumed together with hello on every later connection, so that tied futures stay pending', async () => {
+  test('is resumed at once on every later connection, so that tied futures stay pending', async () => {
     const world = new World();
     const server = world.server('wss://a');
     server.handle = serves;
@@ -74,7 +74,7 @@ describe('the session', () => {
     await Promise.all([client.declare('a'), world.settle()]);
     server.connection.break();
     await world.advance(1000);
-    expect(server.connection.frames[0]).toMatchObject({
+    expect(server.connection.frames[1]).toMatchObject({
       requests: [{ body: { kind: 'open_session', resume: true } }],
     });
     expect(server.connection.of('open_session')[0]?.body.session).toBe('01'.repeat(16));
@@ -297,41 +297,25 @@ describe('writes', () => {
     });
   });
 
-  test.each([
-    ['PERMISSION_DENIED', 'OUTCOME_UNKNOWN'],
-    ['VALUE_TOO_LARGE', 'OUTCOME_UNKNOWN'],
-    ['QUOTA_EXCEEDED', 'OUTCOME_UNKNOWN'],
-    ['ALREADY_SETTLED', 'ALREADY_SETTLED'],
-  ] as const)('whose answer was lost and that are refused now with %s fail with %s', async (code, told) => {
-    const world = new World();
-    const server = world.server('wss://a');
-    server.handle = opensSessions;
-    const client = world.client();
-    const before = watch(client.resolve('a', 'x'));
-    await world.settle();
-    server.connection.break();
-    server.handle = (request) =>
-      request.body.kind === 'write' ? failed(code, 'it is so') : opensSessions(request);
-    await world.advance(1000);
-    const after = watch(client.resolve('b', 'x'));
-    await world.settle();
-    expect(before).toMatchObject({ state: 'rejected', error: { code: told } });
-    expect(after).toMatchObject({ state: 'rejected', error: { code } });
-  });
-
-  test('whose answer was lost keep a refusal for a quota that the log has decided', async () => {
-    const world = new World();
-    const server = world.server('wss://a');
-    server.handle = opensSessions;
-    const write = watch(world.client().resolve('a', 'x'));
-    await world.settle();
-    server.connection.break();
-    const failure = { code: 'QUOTA_EXCEEDED', message: 'it is so', operation: 0 } as const;
-    server.handle = (request) =>
-      request.body.kind === 'write' ? { kind: 'failed', failure } : opensSessions(request);
-    await world.advance(1000);
-    expect(write).toMatchObject({ state: 'rejected', error: { code: 'QUOTA_EXCEEDED' } });
-  });
+  test.each(['PERMISSION_DENIED', 'VALUE_TOO_LARGE', 'QUOTA_EXCEEDED', 'ALREADY_SETTLED'] as const)(
+    'whose answer was lost keep the refusal %s, which the log has decided',
+    async (code) => {
+      const world = new World();
+      const server = world.server('wss://a');
+      server.handle = opensSessions;
+      const client = world.client();
+      const before = watch(client.resolve('a', 'x'));
+      await world.settle();
+      server.connection.break();
+      server.handle = (request) =>
+        request.body.kind === 'write' ? failed(code, 'it is so') : opensSessions(request);
+      await world.advance(1000);
+      const after = watch(client.resolve('b', 'x'));
+      await world.settle();
+      expect(before).toMatchObject({ state: 'rejected', error: { code } });
+      expect(after).toMatchObject({ state: 'rejected', error: { code } });
+    },
+  );
 
   test.each(['PERMISSION_DENIED', 'PRECONDITION_FAILED'] as const)(
     'of policies have an unknown outcome if an answer was lost and the next one is %s',
@@ -591,8 +575,9 @@ test('however late and out of order answers come, each write gets its true outco
       const before = answers.get(body.sequence);
       if (before !== undefined) return before;
       const key = body.operations[0]?.key ?? '';
-      applied.set(key, (applied.get(key) ?? 0) + 1);
-      const answer = written(body.sequence);
+      const isDenied = random() < 0.08;
+      if (!isDenied) applied.set(key, (applied.get(key) ?? 0) + 1);
+      const answer = isDenied ? failed('PERMISSION_DENIED') : written(body.sequence);
       answers.set(body.sequence, answer);
       return answer;
     };
@@ -621,8 +606,6 @@ test('however late and out of order answers come, each write gets its true outco
             connection.sendFrame({ goaway });
           });
         }
-        // On admission, whatever the session remembers.
-        if (body.kind === 'write' && random() < 0.08) return failed('PERMISSION_DENIED');
         if (random() < 0.08) return failed(random() < 0.5 ? 'UNAVAILABLE' : 'RATE_LIMITED');
         if (body.kind === 'open_session') {
           bound.set(connection, body.session);

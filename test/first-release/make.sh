@@ -14,14 +14,6 @@ ln -s "$root/node_modules" "$work/node_modules"
 cd "$work"
 npm run --silent build
 
-# What a client of another make is written from, and the two that were written so.
-cp proto/agent.proto test/processes/python/client.py test/processes/browser/page.html "$here"
-
-# The client library with the packages that it needs, as one file.
-npx rolldown dist/client/index.js --platform node --format esm --minify --file client-library.mjs
-node -e 'const { brotliCompressSync } = require("zlib"), fs = require("fs");
-  fs.writeFileSync(process.argv[1], brotliCompressSync(fs.readFileSync("client-library.mjs")))' "$here/client-library.mjs.br"
-
 # A server with something of everything.
 fs() { node dist/cli/futurestore.js "$@"; }
 fs init cluster --servers 1 --port 27421 >/dev/null

@@ -1,58 +1,60 @@
-/** A node applies a catalog with an older module than the one that compiled it, as with a cached catalog after a rollback. */
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync } from 'node:fs';
-import { describe, expect, test } from 'vitest';
-import { parameterOf, type Resource } from '../support/catalog-client.ts';
-import { CatalogNode, errorOf, hasConcat } from '../support/catalog-node.ts';
+/** This module beside an earlier one in one process, and beside an old relay. */
+import { describe, expect, onTestFinished, test, type TestContext } from 'vitest';
+import { CatalogNode, hasConcat } from '../support/catalog-node.ts';
+import { buildOf, lastOfSeries03, previousRelease, type OtherBuild } from '../support/other-build.ts';
 
-/** Its placeholders have the types word, ipv4 and ipv6. */
-const withoutTokens = '39ff336c';
-
-describe.skipIf(!hasConcat)('a node with an older module', () => {
+describe.skipIf(!hasConcat)('beside an earlier release', () => {
   const node = new CatalogNode();
+  const library = 'lib/puppet_x/futurestore';
+  const tooOld =
+    'a module futurestore from before 0.5 beside this one: upgrade the module in every environment';
+  const restart = `exec { 'restart': command => "touch $d/restarted" } futurestore_turn { 'old': guards => Exec['restart'] }`;
 
-  /** Returns the module path. */
-  const unpackOlderModule = (): string => {
-    const modules = node.path('modules');
-    mkdirSync(modules);
-    const archive = node.path('module.tar');
-    execFileSync('git', ['archive', '--prefix=futurestore/', '--output', archive, `${withoutTokens}:puppet`]);
-    execFileSync('tar', ['-xf', archive, '-C', modules]);
-    return modules;
+  const built = async (revision: string, skip: TestContext['skip']): Promise<OtherBuild> => {
+    const build = await buildOf(revision);
+    if (typeof build === 'string') return skip(build);
+    onTestFinished(() => build.close());
+    return build;
   };
 
-  test("replaces a word, and fails only the resources with a newer type or with another catalog's placeholder", async () => {
-    const modules = unpackOlderModule();
-    await node.publish({ name: 'db1' });
+  // A Puppet server does this if the first lookup comes from another environment than the first placeholder.
+  test.for([
+    { revision: previousRelease, isRefused: false },
+    { revision: lastOfSeries03, isRefused: true },
+  ])(
+    'placeholders are compiled or refused after the lookups of $revision',
+    async ({ revision, isRefused }, { skip }) => {
+      const { module } = await built(revision, skip);
+      const loadBoth = `require '${node.agents.modules}/futurestore/${library}/placeholders'
+      require '${module}/${library}/lookups'`;
+      await node.publish({ name: 'db1' });
 
-    const manifest = node.manifest(`
-      define copy($value) { file { "$d/$title": content => $value } }
-      ['word', 'host', 'token'].each |$type| {
-        copy { $type: value => futurestore::placeholder('shared/name', { 'type' => $type }) }
-      }`);
-    const first = readFileSync(await node.agents.compile('a', manifest), 'utf8');
-    const stored = parameterOf((JSON.parse(first) as { resources: Resource[] }).resources, 'word', 'value');
-    const catalog = await node.agents.compile(
-      'a',
-      `${manifest} copy { 'queried': value => "${String(stored)}" }`,
-    );
+      const manifest = `file { "$d/name": content => futurestore::placeholder('shared/name') }`;
+      const { output } = await node.applyWith(loadBoth, manifest).ended;
+      expect([node.read('name'), output.includes(tooOld)], output).toEqual([
+        isRefused ? undefined : 'db1',
+        isRefused,
+      ]);
+    },
+  );
 
-    const { output } = await node.apply('', '--catalog', catalog, '--modulepath', modules).ended;
-    expect(node.files('word', 'host', 'token', 'queried'), output).toEqual({ word: 'db1' });
-    for (const type of ['host', 'token'])
-      expect(errorOf(output, type)).toContain('type host or token (needs a current module on the node)');
-    expect(errorOf(output, 'queried')).toContain('use futurestore::placeholder');
+  // An agent does this if it moves to another environment after it has collected its facts.
+  test('a turn of the module of 0.3 is refused', async ({ skip }) => {
+    const { module } = await built(lastOfSeries03, skip);
+    const loadBoth = `require '${node.agents.modules}/futurestore/${library}/hooks'
+      require '${module}/lib/puppet/type/futurestore_turn'`;
+    const { output } = await node.applyWith(loadBoth, restart).ended;
+    expect([node.read('restarted'), output]).toEqual([undefined, expect.stringContaining(tooOld)]);
   });
 
-  // A Puppet server does this if the first lookup comes from another environment than the first placeholder.
-  test("compiles placeholders after it has loaded the older module's lookups too", async () => {
-    const library = 'futurestore/lib/puppet_x/futurestore';
-    const loadBoth = `require '${node.agents.modules}/${library}/placeholders'
-      require '${unpackOlderModule()}/${library}/lookups'`;
-    await node.publish({ name: 'db1' });
-
-    const manifest = `file { "$d/name": content => futurestore::placeholder('shared/name') }`;
-    const { output } = await node.applyWith(loadBoth, manifest).ended;
-    expect(node.read('name'), output).toBe('db1');
+  // Promise: mixed-versions
+  test('a relay of 0.3 is asked for no turn, and only the guarded resources fail', async ({ skip }) => {
+    const { command } = await built(lastOfSeries03, skip);
+    await node.agents.add('b', '', '', command);
+    const manifest = node.manifest(`${restart} file { "$d/other": content => 'x' }`);
+    const { output } = await node.agents.apply('b', manifest).ended;
+    expect(output).toContain('the relay on b is too old for turns: upgrade it');
+    expect(node.files('restarted', 'other')).toEqual({ other: 'x' });
+    expect((await node.admin.list('nodes/b/turns/**')).futures).toEqual([]);
   });
 });

@@ -200,6 +200,24 @@ describe.skipIf(puppetVersion === undefined)("a server's catalog", () => {
     expect(await restarts({ 'futurestore::version': '0.1.0' })).toBe(true);
   });
 
+  // Promise: mixed-versions
+  test.each([
+    { installed: '0.4.2942+g0e01146a', wanted: '0.6.1', servers: ['fs1', 'fs2'], isRefused: true },
+    { installed: '0.1.0', wanted: '0.6.1', servers: ['fs1', 'fs2'], isRefused: true },
+    { installed: '0.3.7', wanted: '0.3.7', servers: ['fs1', 'fs2'], isRefused: false },
+    { installed: '0.3.7', wanted: '0.6.1', servers: ['fs1'], isRefused: false },
+    { installed: '0.5.3006', wanted: '0.6.1', servers: ['fs1', 'fs2'], isRefused: false },
+    // After all servers were stopped, and the package was installed by hand.
+    { installed: '0.6.1', wanted: '0.6.1', servers: ['fs1', 'fs2'], isRefused: false },
+  ])('upgrades no single server of an old cluster: %j', async ({ installed, wanted, servers, isRefused }) => {
+    const hiera = { 'futurestore::servers': servers, 'futurestore::version': wanted };
+    expect(outcomeOf(await compile({ hiera, fact: { ...serving(firstId), installed } }))).toMatch(
+      isRefused
+        ? /^fails: .*servers before 0.5 cannot work beside this release.*stop futurestore-server on all/
+        : /^starts/,
+    );
+  });
+
   test('has the key only as sensitive content, and only until the restore', async () => {
     const withKey = async (fact: object) =>
       (await compile({ hiera: restore, fact })).catalog?.resources.filter((one) =>

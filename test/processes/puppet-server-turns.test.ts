@@ -100,7 +100,7 @@ describe.skipIf(missing !== undefined)('servers that Puppet has set up', { timeo
       cpSync(resolve('puppet'), machine.path(module), { recursive: true });
       machine.write(`${environment}/hiera.yaml`, 'version: 5\n');
     }
-    await publishPackage('0.1.0');
+    await publishPackage('0.5.0');
   }, patienceMs);
   afterAll(() => machines?.close());
 
@@ -112,12 +112,12 @@ describe.skipIf(missing !== undefined)('servers that Puppet has set up', { timeo
   test('restart one after the other after a change in Hiera', () => expectRollingRestart(['alice']));
 
   test('install a new package one after the other', async () => {
-    await publishPackage('0.1.1');
+    await publishPackage('0.5.1');
     await expectRollingRestart(['alice']);
   });
 
   test('upgrade from a signed repository one after the other, with their relays', async () => {
-    const version = '0.2.10+g0123abcd';
+    const version = '0.6.10+g0123abcd';
     await writeSignedReleases(first.path('/srv/release'), version);
     cpSync(first.path('/srv/release'), second.path('/srv/release'), { recursive: true });
     for (const machine of [first, second])

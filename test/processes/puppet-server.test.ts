@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, resolve as resolvePath } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { jsonOf, textOf, type Client } from '../../src/client/index.ts';
+import { previousRelease } from '../support/other-build.ts';
 import { eventually, ProcessCluster, sleep } from '../support/process-cluster.ts';
 import { PuppetAgents, puppetVersion } from '../support/puppet-agents.ts';
 import { PuppetServer } from '../support/puppet-server.ts';
@@ -220,9 +221,8 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
   // Promise: puppet-secrets
   test.for([
     { commit: '1e79e394', first: 'older', isRefused: true },
-    { commit: '1e79e394', first: 'current', isRefused: false },
-    { commit: '39ff336c', first: 'older', isRefused: false },
-    { commit: '39ff336c', first: 'current', isRefused: false },
+    { commit: previousRelease, first: 'older', isRefused: false },
+    { commit: previousRelease, first: 'current', isRefused: false },
   ])(
     'a node that moves between this module and $commit, from the $first one, is served or told why not',
     async ({ commit, first, isRefused }, { skip, onTestFinished }) => {

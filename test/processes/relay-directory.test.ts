@@ -1,56 +1,21 @@
 /** Real relays that are killed, change their release, or find another node's certificate in their profile. */
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { copyFileSync, openSync, readFileSync } from 'node:fs';
-import process from 'node:process';
+import { copyFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ask } from '../relay/support/site.ts';
 import { buildOf, lastWithoutRelayChecksums } from '../support/other-build.ts';
 import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
+import { RelayProcess } from '../support/relay-process.ts';
 
 let cluster: ProcessCluster;
-let relay: ChildProcess | undefined;
-
-interface Status {
-  readonly connected: boolean;
-  readonly principal: string;
-  readonly queue: { readonly entries: number };
-}
-
-const socket = (): string => cluster.path('relay.sock');
-const log = (): string => readFileSync(cluster.path('relay.log'), 'utf8');
-const status = async (): Promise<Status> => (await ask(socket(), '/v1/status')).body as Status;
-
-const start = async (program = command): Promise<void> => {
-  const output = openSync(cluster.path('relay.log'), 'a');
-  const args = [
-    '--profile',
-    cluster.path('agents', 'web1.yaml'),
-    '--socket',
-    socket(),
-    '--state',
-    cluster.path('state'),
-  ];
-  const child = spawn(process.execPath, [program, 'relay', ...args], { stdio: ['ignore', output, output] });
-  relay = child;
-  await eventually('the relay answers', () => {
-    if (child.exitCode !== null) throw new Error(log());
-    return status().then(Boolean, () => false);
-  });
-};
-
-const stop = async (signal: NodeJS.Signals): Promise<void> => {
-  const child = relay;
-  relay = undefined;
-  if (child?.kill(signal) === true) await once(child, 'exit');
-};
+let relay: RelayProcess;
 
 beforeEach(async () => {
   cluster = await ProcessCluster.start({ servers: 1 });
+  relay = new RelayProcess(cluster);
   expect(await run(['cert', 'web1', '--dir', cluster.path()])).toMatchObject({ code: 0 });
 });
 afterEach(async () => {
-  await stop('SIGKILL');
+  await relay.stop('SIGKILL');
   await cluster.close();
 });
 
@@ -65,7 +30,7 @@ test('two releases take turns with one directory, are stopped or killed, and los
   }
   const accepted: string[] = [];
   const write = async (key: string): Promise<void> => {
-    const reply = await ask(socket(), '/v1/resolve', {
+    const reply = await ask(relay.socket, '/v1/resolve', {
       body: { key, value: key.padEnd(3000), wait: 'queued' },
     });
     if (reply.status === 200 || reply.status === 202) accepted.push(key);
@@ -78,36 +43,36 @@ test('two releases take turns with one directory, are stopped or killed, and los
         // During the outage, each relay leaves a queue to the next.
         if (round === 0) await cluster.kill(1);
         if (round === 4) cluster.startServer(1);
-        await start(program);
-        expect(await status()).not.toHaveProperty('damage');
+        await relay.start(program);
+        expect(await relay.status()).not.toHaveProperty('damage');
         // The signal arrives while writes are being accepted and sent.
         const writes = Array.from({ length: 30 }, () =>
           write(`nodes/web1/out/${count++}`).catch(() => undefined),
         );
         await writes[20];
-        await stop(signal);
+        await relay.stop(signal);
         await Promise.all(writes);
       }
   } finally {
     old.close();
   }
-  await start();
-  await eventually('the queue is empty', async () => (await status()).queue.entries === 0);
+  await relay.start();
+  await eventually('the queue is empty', async () => (await relay.status()).queue.entries === 0);
   const { futures } = await (await cluster.connect()).list('nodes/web1/out/*', { limit: 1000 });
   expect(accepted.length).toBeGreaterThanOrEqual(2 * programs.length);
   expect(futures.map(({ key }) => key)).toEqual(expect.arrayContaining(accepted));
-  expect(log()).not.toContain('damaged');
+  expect(relay.log()).not.toContain('damaged');
 });
 
 test("a relay keeps its name when it reconnects with another node's files in its profile", async () => {
-  await start();
-  await eventually('the relay is connected', async () => (await status()).connected);
+  await relay.start();
+  await eventually('the relay is connected', async () => (await relay.status()).connected);
   await run(['cert', 'db1', '--dir', cluster.path()]);
   for (const type of ['pem', 'key'])
     copyFileSync(cluster.path('agents', `db1.${type}`), cluster.path('agents', `web1.${type}`));
   await cluster.kill(1);
-  await eventually('the relay is disconnected', async () => !(await status()).connected);
+  await eventually('the relay is disconnected', async () => !(await relay.status()).connected);
   cluster.startServer(1);
-  await eventually('the relay is connected again', async () => (await status()).connected);
-  expect((await status()).principal).toBe('agents:web1');
+  await eventually('the relay is connected again', async () => (await relay.status()).connected);
+  expect((await relay.status()).principal).toBe('agents:web1');
 });

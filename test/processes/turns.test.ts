@@ -331,49 +331,6 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect((await apply(rest)).notes).toEqual(['restart']);
   });
 
-  test('with a relay that lacks the route for turns, the command holds the turn', async () => {
-    const { own, note, sicken, repair, isKept } = scene('older');
-    // As an older relay answers.
-    const error = JSON.stringify({ error: { code: 'NOT_FOUND', message: 'there is no such route' } });
-    const older = createServer((program) => {
-      const relay = connect(agents.socket('db1')).on('error', () => program.destroy());
-      relay.pipe(program);
-      program.on('error', () => relay.destroy()).on('close', () => relay.destroy());
-      program.on('data', (data: Buffer) => {
-        if (data.toString().startsWith('POST /v1/turn '))
-          program.end(
-            `HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: ${error.length}\r\n\r\n${error}`,
-          );
-        else if (!program.writableEnded) relay.write(data);
-      });
-    }).listen(agents.path('db1', 'older.sock'));
-    onTestFinished(() => void older.close());
-    const bin = agents.path('db1', 'work');
-    writeFileSync(`${bin}/futurestore`, `#!/bin/sh\nexec ${process.execPath} ${command} "$@"\n`, {
-      mode: 0o755,
-    });
-    const env = {
-      FUTURESTORE_SOCKET: agents.path('db1', 'older.sock'),
-      PATH: `${bin}:${process.env['PATH']}`,
-    };
-    const site = `file { '${own('conf')}': content => 'x' } ~> ${note('restart')} ${note('healthy')}
-      futurestore_turn { 'older': guards => Exec['restart'], until => Exec['healthy'] }`;
-
-    await take('db2', 'older', '--', 'false').ended;
-    sicken('healthy');
-    const sick = agents.apply('db1', site, { env });
-    await expect.poll(() => turns('older')).toMatch(/db1 +waits/);
-    expect(written(own('log'))).toBe('');
-    await take('db2', 'older', '--', 'true').ended;
-    const first = await sick.ended;
-    expect([written(own('log')), await isKept()], first.output).toEqual(['restart\nhealthy\n', true]);
-    repair('healthy');
-    const { output } = await agents.apply('db1', site, { env }).ended;
-    expect(output).toContain('the turn was still held from an earlier Puppet run');
-    expect(written(own('log'))).toBe('restart\nhealthy\nhealthy\n');
-    await expect.poll(isKept).toBe(false);
-  });
-
   test('a run that stops waiting while the servers are away does not hold up the next one', async () => {
     await take('db2', 'left', '--', 'false').ended;
     const waiting = agents.apply('db1', "notify { 'changed': } ~> futurestore_turn { 'left': }");

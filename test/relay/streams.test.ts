@@ -198,6 +198,6 @@ describe("the relay's socket", () => {
     await expect(new RelayClient(socket).openStream(request)).rejects.toMatchObject({
       code: 'VERSION_NOT_SUPPORTED',
     });
-    expect(await new RelayClient(socket).callerKey()).toBeUndefined();
+    await expect(new RelayClient(socket).callerKey()).rejects.toThrow('is too old');
   });
 });

@@ -60,7 +60,7 @@ export const clusterTime = async ({ client, timeoutMs }: Cluster): Promise<numbe
 /** Returns why the policies forbid the operation, if they do. */
 export type PermissionCheck = (operation: Pick<Operation, 'kind' | 'key'>) => string | undefined;
 
-/** Lets a preview fail as the writes would. The servers still decide, and are the only judge if they are too old to report rights. */
+/** Lets a preview fail as the writes would. The servers still decide. */
 export const permissionCheck = async ({ client, timeoutMs }: Cluster): Promise<PermissionCheck> => {
   const rights = await client.rights?.({ timeoutMs });
   const name = client.state.server?.principal ?? '';

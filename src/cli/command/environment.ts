@@ -107,7 +107,7 @@ export interface FuturesClient {
   withStaleAwaits?(): FuturesClient;
   /** Relay only: its principal, as 'realm:name'. Undefined before its first connection; throws if that was refused. */
   identify?(): Promise<string | undefined>;
-  /** Relay only: POST /v1/turn. Relays of earlier releases answer NOT_FOUND. */
+  /** Relay only: POST /v1/turn. */
   turn?(body: Readonly<Record<string, unknown>>, options: AwaitOptions): Promise<unknown>;
   /** Through a relay, `state` takes the place of `isCurrent`. */
   subscribe(

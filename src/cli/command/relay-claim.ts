@@ -2,7 +2,7 @@
 import type { Claim } from '../../client/index.ts';
 import { FuturestoreError, markExpired } from '../../protocol/index.ts';
 
-/** The response to POST /v1/claim. Relays of earlier releases send only `won` and `winner`. */
+/** The response to POST /v1/claim. */
 export interface JsonClaim {
   readonly won: boolean;
   readonly winner: string;
@@ -11,37 +11,26 @@ export interface JsonClaim {
   readonly valid_until?: string;
 }
 
-/** An older relay does not allow for clock drift, so this share of the TTL is given up. */
-const driftShare = 1 / 500;
-
-/** What is left of the claim. The relay shares this machine's wall clock. An older relay reports no time, so the whole request counts. */
-const leftMsOf = (
-  json: JsonClaim,
-  ttlMs: number | undefined,
-  tookMs: number,
-  nowMs: number,
-): number | undefined => {
-  if (json.valid_for_ms !== undefined && json.valid_until !== undefined)
-    return Math.min(json.valid_for_ms, Date.parse(json.valid_until) - nowMs);
-  return ttlMs === undefined ? undefined : Math.floor(ttlMs * (1 - driftShare) - tookMs);
-};
+/** What is left of a claim with a TTL. The relay shares this machine's wall clock. */
+const leftMsOf = (json: JsonClaim, nowMs: number): number | undefined =>
+  json.valid_for_ms === undefined || json.valid_until === undefined
+    ? undefined
+    : Math.min(json.valid_for_ms, Date.parse(json.valid_until) - nowMs);
 
 /** Calls `ask` a second time if the first answer is too late, as after a wait for the servers. */
 export const claimThroughRelay = async (
   key: string,
-  ttlMs: number | undefined,
   ask: (spentMs: number) => Promise<JsonClaim>,
 ): Promise<Claim> => {
   let spentMs = 0;
   for (let attempt = 0; attempt < 2; attempt += 1) {
     const askedAtMs = performance.now();
     const json = await ask(spentMs);
-    const tookMs = performance.now() - askedAtMs;
-    spentMs += Math.ceil(tookMs);
+    spentMs += Math.ceil(performance.now() - askedAtMs);
     const { won, winner, generation } = json;
     const claim = { won, winner, ...(generation !== undefined && { generation }) };
     const nowMs = Date.now();
-    const validForMs = won ? leftMsOf(json, ttlMs, tookMs, nowMs) : undefined;
+    const validForMs = won ? leftMsOf(json, nowMs) : undefined;
     if (validForMs === undefined) return claim;
     if (validForMs > 0) return { ...claim, validForMs, validUntilMs: nowMs + validForMs };
   }

@@ -22,9 +22,9 @@ import {
   committedResult,
   isHangUp,
   openRequest,
+  relayTooOld,
   requestJson,
   slackMs,
-  SocketError,
   writeToRelay,
 } from './relay-http.ts';
 import type { RelayRequest, WriteAnswer } from './relay-http.ts';
@@ -35,6 +35,9 @@ import { currentAnswer, futuresOf } from './relay-reads.ts';
 import type { ReadAnswer, ReadLimits } from './relay-reads.ts';
 import type { RelayConnection } from './relay-connection.ts';
 import { RelayStream } from './relay-stream.ts';
+import { isBehind } from './version-order.ts';
+
+const relayVersionLeast = '0.5.0';
 
 /** The response to GET /v1/status. */
 export interface RelayStatus extends RelayConnection {
@@ -174,7 +177,8 @@ export class RelayClient implements FuturesClient {
     options: { readonly as: string; readonly ttlMs?: number; readonly timeoutMs?: number },
   ): Promise<Claim> {
     const { as, ttlMs } = options;
-    return claimThroughRelay(key, ttlMs, async (spentMs) => {
+    await this.relayStatus();
+    return claimThroughRelay(key, async (spentMs) => {
       const timeoutMs = options.timeoutMs && Math.max(1, options.timeoutMs - spentMs);
       const body = { key, as, ttl_ms: ttlMs, timeout_ms: timeoutMs };
       const answer = await this.#requestJson({
@@ -275,10 +279,6 @@ export class RelayClient implements FuturesClient {
         yield event;
       }
     } catch (error) {
-      if (isUnknownRoute(error)) {
-        const text = `the relay at ${this.#socket} is too old for this command: upgrade it, or use --profile to connect without it`;
-        throw new SocketError('VERSION_NOT_SUPPORTED', text);
-      }
       // An abort or a hang-up gets a clearer error below.
       const isExpectedEnd = signal.aborted || isHangUp(error);
       if (!isExpectedEnd) throw error;
@@ -303,12 +303,12 @@ export class RelayClient implements FuturesClient {
     return Promise.resolve();
   }
 
+  /** Throws for a relay that is too old. Claims, turns and watches begin with it, because such a relay would serve them only in part. */
   async relayStatus(): Promise<RelayStatus> {
-    return (await this.#requestJson({
-      method: 'GET',
-      path: '/v1/status',
-      timeoutMs: slackMs,
-    })) as RelayStatus;
+    const answer = await this.#requestJson({ method: 'GET', path: '/v1/status', timeoutMs: slackMs });
+    const status = answer as RelayStatus;
+    if (isBehind(status.version, relayVersionLeast)) throw relayTooOld(this.#socket);
+    return status;
   }
 
   /** The relay's principal, if it is known yet. Throws if the servers have refused the relay's credentials. */
@@ -339,11 +339,7 @@ export class RelayClient implements FuturesClient {
     const response = await this.#open({ method: 'GET', path: `/v1/stream${query}`, signal }).catch(
       (error: unknown) => {
         if (signal?.aborted === true) throw new FuturestoreError('CANCELLED', 'the stream was cancelled');
-        if (!isUnknownRoute(error)) throw error;
-        throw new FuturestoreError(
-          'VERSION_NOT_SUPPORTED',
-          `the relay at ${this.#socket} is too old for streams: upgrade it`,
-        );
+        throw error;
       },
     );
     const send = (id: string, body: Uint8Array, end: boolean): Promise<unknown> =>
@@ -351,15 +347,10 @@ export class RelayClient implements FuturesClient {
     return RelayStream.open(response, send, signal);
   }
 
-  /** The public key for which nodes encrypt data that only a run's starter may read. Undefined if the relay is too old for streams. */
-  async callerKey(): Promise<string | undefined> {
-    try {
-      const answer = await this.#requestJson({ method: 'GET', path: '/v1/caller-key', timeoutMs: slackMs });
-      return (answer as { readonly key: string }).key;
-    } catch (error) {
-      if (isUnknownRoute(error)) return undefined;
-      throw error;
-    }
+  /** The public key for which nodes encrypt data that only a run's starter may read. */
+  async callerKey(): Promise<string> {
+    const answer = await this.#requestJson({ method: 'GET', path: '/v1/caller-key', timeoutMs: slackMs });
+    return (answer as { readonly key: string }).key;
   }
 
   /** Returns the lease's id, and opens the lease first if there is none. */
@@ -407,12 +398,6 @@ const stateAfter = (event: JsonEvent): FuturesClient['state'] =>
   event.kind === 'progress' && event.current === false
     ? { kind: 'waiting', ...(event.error && { lastError: errorFromJson(event.error) }) }
     : { kind: 'connected' };
-
-/** Whether the relay lacks the route. NOT_FOUND can also come from a node, but only the relay's message mentions the OpenAPI document. */
-const isUnknownRoute = (error: unknown): boolean =>
-  error instanceof FuturestoreError &&
-  error.code === 'NOT_FOUND' &&
-  error.message.includes('/v1/openapi.yaml');
 
 const queryOf = (parameters: Readonly<Record<string, string | number | boolean | undefined>>): string => {
   const query = new URLSearchParams();

@@ -36,6 +36,16 @@ export class SocketError extends FuturestoreError {
   readonly hasAdvice = true;
 }
 
+export const relayTooOld = (socket: string): SocketError =>
+  new SocketError(
+    'VERSION_NOT_SUPPORTED',
+    `the relay at ${socket} is too old for this command: upgrade it, or use --profile to connect without it`,
+  );
+
+/** Whether the relay lacks the route. NOT_FOUND can also be about a key or from a node, but those do not mention the OpenAPI document. */
+const isUnknownRoute = ({ code, message }: JsonError): boolean =>
+  code === 'NOT_FOUND' && message.includes('/v1/openapi.yaml');
+
 /** The relay has closed the connection: it was stopped or killed, or has too many connections. */
 export const isHangUp = (error: unknown): boolean =>
   error instanceof Error && 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE');
@@ -69,7 +79,8 @@ export async function openRequest(socket: string, call: RelayRequest): Promise<I
   if (status >= 200 && status < 300) return response;
   const chunks: Buffer[] = [];
   for await (const chunk of response) chunks.push(chunk as Buffer);
-  throw errorFromJson(failureIn(Buffer.concat(chunks).toString(), socket, status));
+  const failure = failureIn(Buffer.concat(chunks).toString(), socket, status);
+  throw isUnknownRoute(failure) ? relayTooOld(socket) : errorFromJson(failure);
 }
 
 function send(

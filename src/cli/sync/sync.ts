@@ -188,7 +188,7 @@ class Following {
   }
 
   #observe(): void {
-    this.#reportOutage(this.#mirror.isLive);
+    this.#reportOutage(this.#mirror.state?.isCurrent === true);
   }
 
   async #update(): Promise<void> {

@@ -5,7 +5,7 @@
  * - `lock`, which the running sync has locked.
  * - `command-due`, from before a rename until the command has succeeded. After a crash the command may run twice, but is never skipped.
  * - `ttls`, the TTLs of the keys in the files, for a sync that starts during an outage.
- * - `patterns`, for which the files were written. Releases before 0.6 neither write nor read it.
+ * - `patterns`, for which the files were written. It may be missing, and 0.5 neither writes nor reads it.
  * - `next`, which is about to be renamed, and the format's own files.
  */
 import { spawnSync } from 'node:child_process';

@@ -15,7 +15,7 @@ import {
   systemBoot,
   systemProcesses,
 } from '../../orchestration/processes/index.ts';
-import { formatDuration, FuturestoreError, hasErrorCode, limits } from '../../protocol/index.ts';
+import { formatDuration, FuturestoreError, limits } from '../../protocol/index.ts';
 import { nodeOfKey, parseTurnKey } from '../../protocol/keys/index.ts';
 import {
   bootTurnWaitMsMax,
@@ -38,8 +38,7 @@ export interface HeldTurn {
   /** Withdraws without having started any work. */
   leave(): Promise<void>;
   /**
-   * Lets the relay do what `untilReboot` does if the machine boots before this command has ended the turn. Returns false without a relay
-   * that can.
+   * Lets the relay do what `untilReboot` does if the machine boots before this command has ended the turn. Returns false without a relay.
    */
   announceReboot(reason: string, needsCheck: boolean): Promise<boolean>;
   /**
@@ -118,18 +117,8 @@ export const retryTransient = async <Answer>(
   }
 };
 
-export const turnAccess = async (context: TurnContext): Promise<TurnAccess> => {
-  const { client, turn } = context;
-  if (client.turn === undefined) return throughStore(context);
-  // Probe the route, which older relays answer with NOT_FOUND.
-  const hasRoute = await client
-    .turn({ action: 'status', turn }, { timeoutMs: requestTimeoutMs, signal: context.abortSource.signal })
-    .then(
-      () => true,
-      (error: unknown) => !(error instanceof FuturestoreError && error.code === 'NOT_FOUND'),
-    );
-  return hasRoute ? throughRelay(context) : throughStore(context);
-};
+export const turnAccess = (context: TurnContext): TurnAccess =>
+  context.client.turn === undefined ? throughStore(context) : throughRelay(context);
 
 interface RelayAnswer {
   readonly state: string;
@@ -160,14 +149,8 @@ const throughRelay = (context: TurnContext): TurnAccess => {
     keep: (reason) => endTurn('keep', { reason }),
     leave: () => endTurn('leave'),
     announceReboot: async (reason, needsCheck) => {
-      try {
-        await post({ action: 'reboot', holder, ...(needsCheck && { reason }) });
-        return true;
-      } catch (error) {
-        // Older relays lack this action.
-        if (hasErrorCode(error, 'INVALID_ARGUMENT')) return false;
-        throw error;
-      }
+      await post({ action: 'reboot', holder, ...(needsCheck && { reason }) });
+      return true;
     },
     untilReboot: async (reason, needsCheck) => {
       const willRelayRelease = !needsCheck;
@@ -209,7 +192,7 @@ const throughRelay = (context: TurnContext): TurnAccess => {
   };
 };
 
-/** Writes the turn's futures from this process. Used without a relay, or with one that lacks the route. */
+/** Writes the turn's futures from this process. Used without a relay. */
 const throughStore = (context: TurnContext): TurnAccess => {
   const { node, turn, request, pids, onWaitReason, onTransientError } = context;
   const localProcesses = new LocalProcesses();
@@ -314,15 +297,13 @@ const reportWaitReasons = async (
 /** Adapts the client to the store operations that `takeTurn` needs. */
 const portOf = (context: TurnContext): TurnPort => {
   const { client, abortSource } = context;
-  // Only a relay's client has `identify`, and a relay accepts only one operation per write.
-  const supportsBatches = client.identify === undefined;
   const timeoutMs = (usualMs: number): number => (abortSource.signal.aborted ? finalRequestMs : usualMs);
   // A write that has timed out may still be applied, so writes get a very long timeout: the longest grace period of a session.
   const batch = (operations: Parameters<FuturesClient['batch']>[0]): ReturnType<FuturesClient['batch']> =>
     client.batch(operations, { timeoutMs: timeoutMs(limits.sessionGraceMsMax) });
   return {
     get: (key) => client.get(key, { timeoutMs: timeoutMs(requestTimeoutMs) }),
-    ...(supportsBatches && { batch }),
+    batch,
     write: async (operation) => {
       const [result] = (await batch([operation])).results;
       if (result === undefined)

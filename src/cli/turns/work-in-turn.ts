@@ -81,7 +81,7 @@ class TurnWait {
     this.signal = AbortSignal.any([interrupted, timeoutSignal(work.timeoutMs ?? Infinity)]);
   }
 
-  /** Prints why the node is waiting, if that has changed. The Puppet module (turn_command.rb) matches "waits for its turn of". */
+  /** Prints why the node is waiting, if that has changed. */
   reportReason(node: string, reason: string): void {
     if (reason !== this.#lastReason)
       this.#print(
@@ -142,7 +142,6 @@ export const workInTurn = async (
     wait.liftTimeout();
     if (held === undefined) return { node, status: 'not started', exitCode: 0 };
     if (held.isLeftOver)
-      // The Puppet module (turn_command.rb) matches "from before".
       print(`${escapeForTerminal(node)} still holds turn ${turn} from before, and continues with it`);
     return { node, ...(await runAndCheck(environment, held, work, { command, print, interrupted })) };
   } catch (error) {
@@ -154,7 +153,7 @@ export const workInTurn = async (
 
 /** Undefined if --if-kept is set and the node has not kept the turn. */
 const acquire = async (context: TurnContext, { ifKept }: TurnWork): Promise<HeldTurn | undefined> => {
-  const access = await turnAccess(context);
+  const access = turnAccess(context);
   if (!ifKept) return access.acquire();
   // Wait while other work on this node uses the turn, until the turn is either kept or free.
   for (let status = await access.status(); status !== 'kept'; status = await access.status()) {

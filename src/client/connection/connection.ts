@@ -45,7 +45,7 @@ const strandedAgainMs = 15_000;
 const normalClosure = 1000;
 
 export interface ConnectionHandlers {
-  /** The socket is open. The handler sends the first frame, with as many requests as fit. */
+  /** The socket is open. The handler sends the first frame, with as many reads as fit. */
   dialed(link: Link): void;
   adopted(link: Link, server: Welcome): void;
   linkLost(): void;
@@ -371,8 +371,8 @@ export class Connection {
     const search = searchOf(state);
     if (search === undefined || dialOf(search, link.id) === undefined) return;
     this.#dispatch({ kind: 'reached', link: link.id, awaits: 'welcome' });
-    // Requests accompany the hello only on a dial that is unlikely to be abandoned: its late `open_session` would take the session from
-    // the next connection. And an address that was learned from the cluster must first show with its welcome that it still belongs to it.
+    // Reads accompany the hello only on a dial that is unlikely to be abandoned. And an address that was learned from the cluster must
+    // first show with its welcome that it still belongs to it.
     const isQuick = this.#environment.now() - link.dialedAtMs < quickDialMs;
     if (isOnlyDial && isQuick && this.#servers.isTrusted(link.endpoint)) this.#handlers.dialed(link);
     else link.send(/* requests */ []);
@@ -391,12 +391,12 @@ export class Connection {
     if (frame.welcome !== undefined) {
       const mismatch = this.#servers.accept(link.endpoint, frame.welcome);
       if (mismatch !== undefined) {
+        const isTooOld = mismatch.kind === 'too_old';
         const error = new FuturestoreError(
-          mismatch.kind === 'too_old' ? 'VERSION_NOT_SUPPORTED' : 'UNAVAILABLE',
+          isTooOld ? 'VERSION_NOT_SUPPORTED' : 'UNAVAILABLE',
           mismatch.message,
         );
-        const verdict =
-          mismatch.kind === 'other_cluster' || mismatch.kind === 'too_old' ? 'refused' : 'retry';
+        const verdict = isTooOld || mismatch.kind === 'other_cluster' ? 'refused' : 'retry';
         // The code makes the server warn its operators.
         const code = mismatch.kind === 'second_cluster' ? closeCodes.secondCluster : normalClosure;
         this.#dropLink(link.id, { verdict, error }, code);

@@ -82,7 +82,7 @@ export class KnownServers {
     if ((welcome.level ?? 1) < serverLevelLeast)
       return {
         kind: 'too_old',
-        message: `${endpoint} runs a release before 0.5: upgrade the servers first, with their own release's command`,
+        message: `${endpoint} runs a release before 0.5, which this client cannot use: upgrade the servers, and until then use a client of their release`,
       };
     const mismatch = this.#foundingMismatch(endpoint, welcome);
     if (mismatch?.kind === 'second_cluster') this.#hasMetSecondCluster = true;

@@ -48,10 +48,10 @@ export interface CallerProof {
 
 export interface OpenerOwner {
   /**
-   * Returns a wire, which carries one attempt's packets over the client's connection, or a failure if the server is too old for streams.
+   * Returns a wire, which carries one attempt's packets over the client's connection.
    * Returns undefined while the client is disconnected; the owner then calls `connect` once it has a connection.
    */
-  wireFor(receive: (packet: PacketAfterOpen) => void): Wire | Failure | undefined;
+  wireFor(receive: (packet: PacketAfterOpen) => void): Wire | undefined;
   finished(stream: OpenedStream): void;
 }
 
@@ -203,10 +203,8 @@ export class OpenedStream implements Stream {
   /** Starts an attempt, unless one is running or due later. */
   connect(): void {
     if (this.#isFinished || this.#attempt !== undefined || this.#attemptTimer !== undefined) return;
-    const wireOrFailure = this.#owner.wireFor((packet) => this.#onPacket(packet));
-    if (wireOrFailure === undefined) return;
-    if ('code' in wireOrFailure) this.#retryOrFail(wireOrFailure);
-    else this.#startAttempt(wireOrFailure);
+    const wire = this.#owner.wireFor((packet) => this.#onPacket(packet));
+    if (wire !== undefined) this.#startAttempt(wire);
   }
 
   #startAttempt(wire: Wire): void {

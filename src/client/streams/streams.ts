@@ -127,7 +127,7 @@ export class Streams implements OpenerOwner {
   // ---- called by OpenedStream
 
   /** Creates a wire for a stream that this client opens. Undefined while there is no connection. */
-  wireFor(receive: Receive): Wire | Failure | undefined {
+  wireFor(receive: Receive): Wire | undefined {
     const connection = this.#connection;
     if (connection === undefined) return undefined;
     const stream = this.#nextStreamNumber;

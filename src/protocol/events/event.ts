@@ -46,8 +46,8 @@ export interface RunEvent extends EventFields {
 /**
  * Events are stored in a ring of this many keys. The number must be the same on all servers.
  *
- * Old events are overwritten, never deleted. Deleting a key affects the generations that new keys get, so the state would differ from that
- * of an older server, which records no events.
+ * Old events are overwritten, never deleted. Deleting a key affects the generations that new keys get, and the log of a cluster
+ * must give the same generations with and without its events.
  */
 export const eventsKept = 50_000;
 

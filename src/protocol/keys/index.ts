@@ -1,7 +1,7 @@
 /**
  * The keys under which nodes, plans, orders, turns and waits are stored. Each is built and parsed here, and nowhere else.
  *
- * The keys are a stored format: policies, the Puppet module and older versions rely on them. Calls no other module.
+ * The keys are a stored format: policies, the Puppet module and stored data rely on them. Calls no other module.
  *
  * Guarantees:
  * - A parser returns the names that the key was built from, and undefined for a key of any other kind.

@@ -59,7 +59,7 @@ export const connectionsPattern = connectionKey('*');
 
 /**
  * For how many milliseconds the servers have been running without this node. They write it with the node's permissions, which cover this
- * folder in the policies of earlier releases too. Nothing takes a key of this depth for a waiting record.
+ * folder in stored policies too. Nothing takes a key of this depth for a waiting record.
  */
 export const offlineTimeKey = (node: string): string => `nodes/${node}/waiting/relay/offline`;
 

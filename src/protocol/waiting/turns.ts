@@ -84,7 +84,7 @@ export const turnReleasedCode = 'TURN_RELEASED';
 /** What the node did in its turn has failed, or the check after it. */
 export const turnFailedCode = 'TURN_FAILED';
 
-/** Until a request is this old, a missing `why` is normal. Leaders usually write it after 2 s, but those of 0.4 can take 30 s. */
+/** Until a request is this old, a missing `why` is normal. The leader usually writes it after 2 s, but may be busy or change. */
 export const turnExplainedWithinMs = 40_000;
 
 /**
@@ -182,8 +182,8 @@ const readEarlierFailure = (holder: JsonFields): Rejection | undefined => {
 };
 
 /**
- * The holder that the request names, if `at_work` is still that holder's. A plan, or a program of an earlier release, can replace
- * `at_work` without removing the holder from the request.
+ * The holder that the request names, if `at_work` is still that holder's. A plan can replace `at_work`
+ * without removing the holder from the request.
  */
 export const holderOf = ({ request, atWork }: NodeTurn): TurnHolder | undefined => {
   const holder = readTurnHolder(request?.value);

@@ -2,6 +2,7 @@
 
 require 'set'
 require_relative 'late_resource'
+require_relative 'module_versions'
 require_relative 'reboots'
 
 module PuppetX
@@ -20,6 +21,8 @@ module PuppetX
 
       # @param graph [Puppet::Graph::RelationshipGraph] as the manifest has it
       def initialize(resource, graph)
+        raise Puppet::Error, ModuleVersions::TOO_OLD unless resource.class.validattr?(:reboot)
+
         @resource = resource
         @graph = graph
         named = resource.guarded
@@ -127,9 +130,8 @@ module PuppetX
                  "cannot check the restart: specify a resource that can be applied afterwards, such as Exec['healthy']"
       end
 
-      # The type of an older module has no `reboot`.
       def reboot
-        @resource[:reboot] if @resource.class.validattr?(:reboot)
+        @resource[:reboot]
       end
 
       def declared_reboots

@@ -12,7 +12,7 @@ module PuppetX
     class Lease
       ANSWER_S = 5
 
-      # @return [Lease, nil] nil: the relay does not answer, or is too old to know leases
+      # @return [Lease, nil] nil: the relay does not answer, or refuses
       def self.open(path)
         return if Silence.since_ms(path)
 

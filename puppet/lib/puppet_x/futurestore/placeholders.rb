@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 require_relative 'compile_checks'
+require_relative 'module_versions'
 require_relative 'need'
 require_relative 'placeholder_computations'
 require_relative 'placeholder_tokens'
@@ -108,9 +109,12 @@ module PuppetX
 
       private
 
-      # Wrong settings do not stop a compilation, whose catalog may repair them. The settings can be from an older module.
+      # Wrong settings do not stop a compilation, whose catalog may repair them.
       def check_hashes?
-        !Settings.method_defined?(:check_placeholder_hashes?) || Settings.load.check_placeholder_hashes?
+        # On a Puppet server, another environment's module can have replaced KNOWN.
+        raise Puppet::Error, ModuleVersions::TOO_OLD unless Settings::KNOWN.key?('check_placeholder_hashes')
+
+        Settings.load.check_placeholder_hashes?
       rescue Failure => e
         Puppet.warning("Futurestore: #{e.message}")
         true

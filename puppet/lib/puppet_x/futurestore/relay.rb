@@ -234,6 +234,7 @@ module PuppetX
 
       # @param body [Hash] `action`, `turn`, and what the action needs
       def turn(body)
+        check_version_for_turns if body['action'] == 'acquire'
         post('/v1/turn', body, body.fetch('timeout_ms', 0) + ASK_MS)
       end
 
@@ -273,7 +274,17 @@ module PuppetX
       rescue Failure => e
         raise unless e.code == 'NOT_FOUND'
 
-        raise Failure.new("the relay on #{Puppet[:certname]} is too old for #{feature}: upgrade it", code: 'VERSION_NOT_SUPPORTED')
+        raise too_old(feature)
+      end
+
+      # A relay before 0.5 may grant a turn, and then be unable to hold it through a reboot.
+      def check_version_for_turns
+        @knows_turns ||= !status['version'].to_s.match?(/\A0\.[0-4]\./)
+        raise too_old('turns') unless @knows_turns
+      end
+
+      def too_old(feature)
+        Failure.new("the relay on #{Puppet[:certname]} is too old for #{feature}: upgrade it", code: 'VERSION_NOT_SUPPORTED')
       end
 
       # Slashes stay as they are.

@@ -90,9 +90,8 @@ module PuppetX
         value('publish_first')
       end
 
-      # On a Puppet server, an environment with an older module can have replaced KNOWN.
       def check_placeholder_hashes?
-        @values.fetch('check_placeholder_hashes', true)
+        value('check_placeholder_hashes')
       end
 
       private

@@ -2,7 +2,6 @@
 
 require 'securerandom'
 require_relative 'need'
-require_relative 'turn_command'
 
 module PuppetX
   module Futurestore
@@ -72,11 +71,9 @@ module PuppetX
       end
 
       # The turn stays in use until the machine has booted. Then it is released, or kept if there is a reason.
-      # @return [Boolean] false if the relay is too old for that, so that the node keeps the turn instead
       def close_after_boot(reason)
         @open = false
         report('action' => reason ? 'keep' : 'release', 'reason' => reason, 'after_reboot' => true)
-        @command.nil?
       end
 
       # Lets the relay do what `close_after_boot` does if the shutdown kills this run first.
@@ -84,11 +81,6 @@ module PuppetX
         return if @announced == [reason]
 
         report('action' => 'reboot', 'reason' => reason)
-        @announced = [reason]
-      rescue Failure => e
-        # Older relays lack this action.
-        raise unless e.code == 'INVALID_ARGUMENT'
-
         @announced = [reason]
       end
 
@@ -168,12 +160,7 @@ module PuppetX
       end
 
       def call(body)
-        @command ? @command.call(body) : @run.relay.turn(body.merge('turn' => @name))
-      rescue Failure => e
-        raise if @command || e.code != 'NOT_FOUND' || @answer['state'] == 'held'
-
-        @command = TurnCommand.new(@run.relay, @name)
-        retry
+        @run.relay.turn(body.merge('turn' => @name))
       end
 
       def explain(why)

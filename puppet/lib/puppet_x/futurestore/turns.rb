@@ -296,12 +296,9 @@ module PuppetX
 
       def hold_until_boot(guard, turn)
         reason = reason_after_boot(guard)
-        if turn.close_after_boot(reason)
-          @reboots.fetch(guard, []).each { |one| @run.restarts.done(one) }
-          @run.restarts.save
-        else
-          reason ||= 'its relay is too old to release it, so its next Puppet run does'
-        end
+        turn.close_after_boot(reason)
+        @reboots.fetch(guard, []).each { |one| @run.restarts.done(one) }
+        @run.restarts.save
         guard.resource.notice("holds the turn until this node has rebooted#{", and keeps it then: #{reason}" if reason}")
       end
 
