@@ -22,8 +22,9 @@ describe('the session', () => {
     const get = watch(client.get('a'));
     const write = watch(client.resolve('a/b', 'x'));
     await world.settle();
-    const kinds = server.connection.frames.map(({ requests }) => requests.map(({ body }) => body.kind));
-    expect(kinds).toEqual([['get'], ['open_session'], ['write']]);
+    expect(server.connection.frames).toMatchObject(
+      ['get', 'open_session', 'write'].map((kind) => ({ requests: [{ body: { kind } }] })),
+    );
     expect(server.connection.of('open_session')[0]?.body).toEqual({
       kind: 'open_session',
       session: '01'.repeat(16),

@@ -29,7 +29,7 @@ afterEach(async () => {
 
 const asAdmin = (program: string, ...args: string[]) =>
   run([...args, '--profile', cluster.path('admin.yaml')], { command: program });
-const serverTooOld = /^\S+ runs a release before 0\.5, which this client cannot use: upgrade the servers/;
+const serverTooOld = /^\S+ runs a release before 0\.5, which this client cannot use: upgrade the servers.*of their release$/m;
 const key = 'nodes/web1/out/a';
 
 // Promise: mixed-versions
@@ -44,7 +44,7 @@ test('the library and the command refuse an old server, and nothing takes effect
     expect(outcome).toMatchObject({
       reason: {
         code: 'VERSION_NOT_SUPPORTED',
-        message: expect.stringMatching(`${serverTooOld.source}.*of their release$`) as string,
+        message: expect.stringMatching(serverTooOld) as string,
       },
     });
   const { code, stderr } = await asAdmin(command, 'acl', 'revoke', 'agents:web1');

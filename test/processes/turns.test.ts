@@ -1,9 +1,8 @@
 /** Nodes that take turns: with the command, and with ordinary runs of Puppet. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { connect, createServer } from 'node:net';
 import process from 'node:process';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 import { isLong, onlyInLongRuns } from '../support/length.ts';

@@ -21,14 +21,13 @@ export const skipped = finding('skipped');
 export const problemsOrOk = (problems: readonly Finding[], message: string): readonly Finding[] =>
   problems.length > 0 ? problems : [ok(message)];
 
-/** An error is `failed`, unless missing permissions or an old version prevented the check. Then it is `unknown`. */
+/** An error is `failed`, unless missing permissions prevented the check. Then it is `unknown`. */
 export const findingOfError = (error: unknown): Finding => {
   const { line } = describeError(error, /* withAdvice */ false);
   if (/EACCES|permission denied/.test(line))
     return unknown(line.includes('as root') ? line : `${line}; run this as root`);
   if (hasErrorCode(error, 'PERMISSION_DENIED'))
     return unknown(`${line}: use --profile with an administrator's profile`);
-  if (hasErrorCode(error, 'VERSION_NOT_SUPPORTED')) return unknown(line);
   return failed(line);
 };
 

@@ -25,7 +25,7 @@ import type {
 } from './connection-state.ts';
 import type { ClientEnvironment, ClientLogger, ServerSettings, Timers } from '../base/index.ts';
 import { KnownServers } from './known-servers.ts';
-import { problemOfClose } from './link-problems.ts';
+import { problemOfClose, problemOfMismatch } from './link-problems.ts';
 import { Link } from './link.ts';
 import type { ClientIdentity } from './link.ts';
 import { SilenceWatch } from './silence-watch.ts';
@@ -391,15 +391,9 @@ export class Connection {
     if (frame.welcome !== undefined) {
       const mismatch = this.#servers.accept(link.endpoint, frame.welcome);
       if (mismatch !== undefined) {
-        const isTooOld = mismatch.kind === 'too_old';
-        const error = new FuturestoreError(
-          isTooOld ? 'VERSION_NOT_SUPPORTED' : 'UNAVAILABLE',
-          mismatch.message,
-        );
-        const verdict = isTooOld || mismatch.kind === 'other_cluster' ? 'refused' : 'retry';
         // The code makes the server warn its operators.
         const code = mismatch.kind === 'second_cluster' ? closeCodes.secondCluster : normalClosure;
-        this.#dropLink(link.id, { verdict, error }, code);
+        this.#dropLink(link.id, problemOfMismatch(mismatch), code);
         return;
       }
       link.isWelcomeReceived = true;

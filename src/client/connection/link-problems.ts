@@ -16,6 +16,7 @@ import {
 import type { ErrorCode } from '../../protocol/index.ts';
 import { revokedNameText } from '../../protocol/scopes/index.ts';
 import type { LinkProblem } from './connection-state.ts';
+import type { Mismatch } from './known-servers.ts';
 import type { SocketFailure } from '../base/index.ts';
 import { IdentityRefusedError, IdentityUnavailableError } from '../base/index.ts';
 import type { TokenSource } from './tokens.ts';
@@ -56,9 +57,17 @@ const revokedNameAdvice =
 const passThroughAdvice =
   'let the proxy pass TCP through (nginx: "stream" instead of "http"), as the load balancer guide shows';
 
-/** `hasAdvice` keeps the command from adding its usual advice about the profile's certificate. */
+/** `hasAdvice` keeps the command from adding its usual advice about certificates or versions. */
 const withOwnAdvice = <Refusal extends FuturestoreError>(error: Refusal): Refusal =>
   Object.assign(error, { hasAdvice: true });
+
+/** The server's welcome has shown that this client must not use it. */
+export function problemOfMismatch({ kind, message }: Mismatch): LinkProblem {
+  if (kind === 'too_old')
+    return { verdict: 'refused', error: withOwnAdvice(new FuturestoreError('VERSION_NOT_SUPPORTED', message)) };
+  const error = new FuturestoreError('UNAVAILABLE', message);
+  return { verdict: kind === 'other_cluster' ? 'refused' : 'retry', error };
+}
 
 /** A client without a token always has a certificate. */
 function missingCertificate(detail: string, token: TokenSource | undefined): LinkProblem {
