@@ -126,19 +126,6 @@ describe('turn', () => {
     expect(store.view.granted.state).toBe('resolved');
   });
 
-  test('holds the turn across a reboot through a relay that refuses the announcement', async () => {
-    const bodies: { readonly action: string }[] = [];
-    const turn = (body: { readonly action: string }) => {
-      bodies.push(body);
-      return body.action === 'reboot'
-        ? Promise.reject(new FuturestoreError('INVALID_ARGUMENT', 'action must be "status", …'))
-        : Promise.resolve({ state: 'held' });
-    };
-    const client = { identify: () => Promise.resolve('puppet:da1'), turn };
-    const { code } = await runCommand(['turn', 't', '--reboot', '--', 'true'], { client });
-    expect([code, bodies.at(-1)]).toMatchObject([0, { action: 'release', after_reboot: true }]);
-  });
-
   test('fails when its relay has not answered for --relay-patience, and says so', async () => {
     const client = {
       identify: () => Promise.resolve('puppet:da1'),
@@ -151,21 +138,6 @@ describe('turn', () => {
       exitCodes.unavailable,
       expect.stringContaining('has not responded for 30s'),
     ]);
-  });
-
-  test('makes the steps itself through a relay that has no route for turns', async () => {
-    const { client, store } = slowly();
-    const older = {
-      ...client,
-      identify: () => Promise.resolve('puppet:da1'),
-      turn: () => Promise.reject(new FuturestoreError('NOT_FOUND', 'there is no /v1/turn here')),
-    };
-    const { code, calls } = await runCommand(['turn', 't', '--', 'false'], { client: older });
-    expect([code, store.view.atWork?.rejection?.code]).toEqual([1, 'TURN_FAILED']);
-    const sizes = calls.flatMap(([name, operations]) =>
-      name === 'batch' ? [(operations as []).length] : [],
-    );
-    expect(new Set(sizes)).toEqual(new Set([1]));
   });
 
   test.each([

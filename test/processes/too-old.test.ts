@@ -29,7 +29,8 @@ afterEach(async () => {
 
 const asAdmin = (program: string, ...args: string[]) =>
   run([...args, '--profile', cluster.path('admin.yaml')], { command: program });
-const serverTooOld = /^\S+ runs a release before 0\.5, which this client cannot use: upgrade the servers.*of their release$/m;
+const serverTooOld =
+  /^\S+ runs a release before 0\.5, which this client cannot use: upgrade the servers.*of their release$/m;
 const key = 'nodes/web1/out/a';
 
 // Promise: mixed-versions

@@ -64,7 +64,10 @@ const withOwnAdvice = <Refusal extends FuturestoreError>(error: Refusal): Refusa
 /** The server's welcome has shown that this client must not use it. */
 export function problemOfMismatch({ kind, message }: Mismatch): LinkProblem {
   if (kind === 'too_old')
-    return { verdict: 'refused', error: withOwnAdvice(new FuturestoreError('VERSION_NOT_SUPPORTED', message)) };
+    return {
+      verdict: 'refused',
+      error: withOwnAdvice(new FuturestoreError('VERSION_NOT_SUPPORTED', message)),
+    };
   const error = new FuturestoreError('UNAVAILABLE', message);
   return { verdict: kind === 'other_cluster' ? 'refused' : 'retry', error };
 }

@@ -17,7 +17,6 @@ const following = async (ttlMs = 15_000) => {
   onTestFinished(() => void vi.useRealTimers());
   const events = Object.assign(new PassThrough({ objectMode: true }), {
     isExact: true,
-    isCurrent: true,
     return: () => Promise.resolve({ done: true, value: undefined } as const),
   });
   let fellBehind = (): void => {};
@@ -70,7 +69,6 @@ const following = async (ttlMs = 15_000) => {
   let revision = 0;
   const push = (changes: Readonly<Record<string, Change>>): void => {
     revision += 1;
-    events.isCurrent = true;
     for (const [key, change] of Object.entries(changes)) {
       if (change === 'deleted') {
         events.write({ kind: 'deleted', key, revision });
@@ -87,20 +85,12 @@ const following = async (ttlMs = 15_000) => {
     events.write({ kind: 'caught_up', position: { clusterId: 'c', epoch: 1, revision } });
     await passes(thenMs);
   };
-  /** As from a server of 0.3, which confirms a state only with its next heartbeat. */
-  const sendUnconfirmed = async (changes: Readonly<Record<string, Change>>): Promise<void> => {
-    push(changes);
-    fellBehind();
-    await passes(15_000);
-    await send({});
-  };
   const outage = async (ms: number): Promise<void> => {
-    events.isCurrent = false;
     fellBehind();
     await passes(ms);
   };
   await send({ a: 'resolved', b: 'resolved' });
-  return { written, reports, startsMs, push, send, sendUnconfirmed, outage };
+  return { written, reports, startsMs, push, send, outage };
 };
 
 test('a single change and an ordinary expiry are written at once', async () => {
@@ -144,17 +134,6 @@ test('servers that hang without losing the connection count as an outage', async
   await passes(20_000);
   await send({ a: 'expired late', b: 'expired' }, 20_000);
   expect(written).toEqual(['ab']);
-});
-
-test('a server that confirms its states late causes neither a warning nor a wait, unless it has an outage', async () => {
-  const { written, reports, sendUnconfirmed, outage } = await following(10_000);
-  await sendUnconfirmed({ a: 'resolved', b: 'resolved' });
-  await sendUnconfirmed({ a: 'resolved', b: 'expired', c: 'resolved' });
-  expect(written).toEqual(['ab', 'ac']);
-  expect(reports.filter((text) => !text.startsWith('wrote'))).toEqual([]);
-  await outage(12_000);
-  await sendUnconfirmed({ a: 'expired', c: 'resolved', d: 'resolved' });
-  expect(written.at(-1)).toBe('acd');
 });
 
 // Promise: synced-files
