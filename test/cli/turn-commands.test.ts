@@ -3,7 +3,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { SocketError } from '../../src/cli/command/relay-http.ts';
 import { declareOperation, resolveOperation } from '../../src/client/index.ts';
-import { FuturestoreError, type Future, type Operation } from '../../src/protocol/index.ts';
+import type { Future, Operation } from '../../src/protocol/index.ts';
 import {
   turnAtWorkKey,
   turnGrantedKey,

@@ -16,7 +16,10 @@ beforeAll(async () => {
 }, 600_000);
 afterAll(() => typeof build === 'object' && build.close());
 beforeEach(async ({ skip }) => {
-  if (typeof build === 'string') return skip(build);
+  if (typeof build === 'string') {
+    skip(build);
+    return;
+  }
   old = build.command;
   cluster = await ProcessCluster.start({ servers: 1, command: old, serverCommand: old });
   relay = new RelayProcess(cluster);
