@@ -140,7 +140,7 @@ test("a colleague's retry with the same idempotency key finds the first run", as
   ]);
 });
 
-test('only the requests of a rule with actors have the field that an older leader refuses, and its jobs cannot omit it', async () => {
+test('only the requests of a rule with actors have countsActor, and its jobs cannot omit it', async () => {
   const batch = vi.spyOn(Client.prototype, 'batch');
   const job = github('mapped', 'cyborg');
   await asJob(github('unmapped', 'bea'));

@@ -13,6 +13,7 @@ import {
   planOfWork,
   planRunKey,
   withdrawnResult,
+  writeNodeRecord,
   writeOrder,
   writeOrderResult,
   writePlanRun,
@@ -236,6 +237,19 @@ describe('What a node prints now', () => {
       expect(outputView(snapshot, topic, output)).toMatchObject({ groups: { length: 20 }, others: 80 });
     expect(node.asked.size).toBe(20);
     leave();
+  });
+
+  test('is replaced by advice if a relay that is too old stays silent', async () => {
+    const value = writeNodeRecord({ version: '0.2.0', takes: [], variables: {}, start: '1' });
+    const client: OutputClient = {
+      get: (key) => Promise.resolve(future(key, 'web1', { state: 'resolved', value })),
+      openStream: () => Promise.reject(new FuturestoreError('TIMED_OUT', 'no answer')),
+    };
+    const { signal } = new AbortController();
+    const followed = new FollowedOutput({ client, isRunning: () => false, changed: () => undefined, signal });
+    const order = `nodes/web1/orders/${run}/command.1`;
+    followed.request(order, 0, 10);
+    await expect.poll(() => followed.cached(order)?.problem).toContain('web1 runs a release before 0.5');
   });
 
   test('is replaced by a notice for viewers without permission', async () => {

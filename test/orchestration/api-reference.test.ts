@@ -265,7 +265,9 @@ const targetErrors = (compile: (name: string) => Promise<unknown>): NonNullable<
     () => compile(plan(refusedByNode)),
     async () =>
       compile(
-        plan(`{ name: a, command: /bin/true, run_as: shop, targets: ${await node({ knows: ['command'] })} }`),
+        plan(
+          `{ name: a, command: /bin/true, run_as: shop, targets: ${await node({ version: '0.4.2942' })} }`,
+        ),
       ),
   ],
 });

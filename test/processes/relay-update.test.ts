@@ -1,5 +1,6 @@
 /** A relay that replaces itself by another version, started again by a supervisor as systemd does it. */
 import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
 import {
   appendFileSync,
   cpSync,
@@ -13,19 +14,32 @@ import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
+import { buildOf, lastOfSeries03, type OtherBuild } from '../support/other-build.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 
 let cluster: ProcessCluster;
 let client: Client;
-let relay: ChildProcess;
+const relays = new Map<string, ChildProcess>();
+let old: OtherBuild | string = 'not looked for';
 let isOver = false;
 
-const startAgain = (): void => {
+const supervise = (node: string, program: string): void => {
   if (isOver) return;
-  const places = ['--socket', cluster.path('relay.sock'), '--state', cluster.path('state')];
-  const profile = ['--profile', cluster.path('agents', 'web1.yaml')];
-  relay = spawn(process.execPath, [command, 'relay', ...profile, ...places], { stdio: 'ignore' });
-  relay.once('exit', startAgain);
+  const places = ['--socket', cluster.path(`${node}.sock`), '--state', cluster.path(`${node}.state`)];
+  const profile = ['--profile', cluster.path('agents', `${node}.yaml`)];
+  const relay = spawn(process.execPath, [program, 'relay', ...profile, ...places], { stdio: 'ignore' });
+  relays.set(node, relay);
+  relay.once('exit', () => supervise(node, program));
+};
+
+const addNode = async (node: string, take: string, program: string): Promise<void> => {
+  await run(['cert', node, '--dir', cluster.path()]);
+  appendFileSync(
+    cluster.path('agents', `${node}.yaml`),
+    `orders: { take: [${take}], keys: { ops: ops.pub } }\n`,
+  );
+  supervise(node, program);
+  await client.await(`nodes/${node}/relay`);
 };
 
 beforeAll(async () => {
@@ -35,17 +49,14 @@ beforeAll(async () => {
   const { privateKey, publicKey } = makeOperatorKey();
   writeFileSync(cluster.path('ops.key'), privateKey);
   writeFileSync(cluster.path('agents', 'ops.pub'), publicKey);
-  await run(['cert', 'web1', '--dir', cluster.path()]);
-  appendFileSync(cluster.path('agents', 'web1.yaml'), 'orders: { take: [update], keys: { ops: ops.pub } }\n');
-  startAgain();
   client = await cluster.connect();
-  await client.await('nodes/web1/relay');
+  await addNode('web1', 'update', command);
 });
 
 afterAll(async () => {
   isOver = true;
-  const ended = new Promise((done) => relay?.once('exit', done));
-  if (relay?.kill()) await ended;
+  for (const relay of relays.values()) if (relay.kill()) await once(relay, 'exit');
+  if (typeof old !== 'string') old.close();
   await client?.close();
   await cluster?.close();
 });
@@ -96,3 +107,42 @@ test('the relay runs the version of the command, and stays with it if the next o
   expect(code).toBe(3);
   await expect.poll(runningVersion).toBe('97.0.0');
 });
+
+// Promise: mixed-versions
+test(
+  'a relay of 0.3 is refused all work with advice, until it is updated',
+  { timeout: 1_200_000 },
+  async ({ skip }) => {
+    old = await buildOf(lastOfSeries03);
+    const build = typeof old === 'string' ? skip(old) : old;
+    const operate = (line: string): ReturnType<typeof run> =>
+      run([...line.split(' '), '--profile', cluster.path('admin.yaml')], { cwd: cluster.path() });
+    writeFileSync(cluster.path('check.yaml'), 'steps: [{ name: check, command: id, targets: old1 }]');
+    writeFileSync(cluster.path('check.sh'), '#!/bin/sh\n');
+    // Both are stored before the old relay reports. The leader compiles them at each start, also one from the console.
+    const fit = { version: '1', takes: ['command'], variables: {}, start: '1' };
+    await client.resolve('nodes/old1/relay', { json: fit });
+    for (const line of ['plan publish ./check.yaml', 'schedule add yearly ./check.yaml --every yearly'])
+      expect(await operate(line)).toMatchObject({ code: 0 });
+    await client.delete('nodes/old1/relay');
+    await addNode('old1', 'update, command, script', build.command);
+
+    for (const line of [
+      'run old1',
+      'script run ./check.sh --nodes old1',
+      'task run unknown::task --nodes old1',
+      'plan run ./check.yaml',
+      'plan start check',
+      'schedule run yearly',
+    ]) {
+      const { code, stderr } = await operate(line);
+      expect(stderr, line).toMatch(/the relay on old1 runs a release before 0\.5.*futurestore update/);
+      expect(code, line).toBe(2);
+    }
+    expect((await client.list('nodes/old1/orders/**')).futures).toEqual([]);
+
+    const updated = await operate('update old1 --key ops.key');
+    expect(updated).toMatchObject({ code: 0, stdout: expect.stringContaining('old1: now runs') as string });
+    expect(await operate('plan start check')).toMatchObject({ code: 0 });
+  },
+);

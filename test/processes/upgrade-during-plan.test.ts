@@ -1,4 +1,4 @@
-/** A site of the first version with plans is upgraded while a plan runs. A script stands in for Puppet. */
+/** A site of the first version with plans is stopped while a plan runs, and started with this release. A script plays Puppet. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { textOf } from '../../src/client/index.ts';
@@ -74,10 +74,16 @@ const startSite = async (old: string): Promise<void> => {
   for (const [name, text] of Object.entries(plans)) writeFileSync(cluster.path(`${name}.yaml`), text);
 };
 
-const upgradeServer = async (id: number): Promise<void> => {
-  await cluster.signal(id, 'SIGTERM');
-  cluster.startServer(id);
+const upgradeServers = async (): Promise<void> => {
+  await Promise.all(cluster.ids.map((id) => cluster.signal(id, 'SIGTERM')));
+  for (const id of cluster.ids) cluster.startServer(id);
   await cluster.ready();
+};
+
+const upgradeRelay = async (node: string): Promise<void> => {
+  await agents.stopRelay(node, 'SIGTERM');
+  agents.startRelay(node);
+  await agents.connected(node);
 };
 
 // Promise: mixed-versions
@@ -93,30 +99,24 @@ test('the plan ends well, each node works once for each step, and earlier runs c
   expect(await plan(old, 'run', cluster.path('earlier.yaml'))).toMatchObject({ code: 0 });
 
   hold('db1', true);
-  hold('web1', true);
-  const released = plan(old, 'run', cluster.path('release.yaml'));
+  const started = await plan(old, 'run', cluster.path('release.yaml'), '--no-wait');
+  expect(started).toMatchObject({ code: 0 });
   await expect.poll(begun).toEqual(['db1', 'db1']);
-  await upgradeServer(1);
-  // The new relay finds the order that the old one has begun.
-  await agents.stopRelay('db1', 'SIGTERM');
-  agents.startRelay('db1');
-  await agents.connected('db1');
+  await upgradeServers();
+  // The new relay of db1 finds the order that the old one has begun.
+  for (const node of nodes) await upgradeRelay(node);
   hold('db1', false);
-  await expect.poll(begun).toEqual(['db1', 'db1', 'web1']);
-  await upgradeServer(2);
-  await upgradeServer(3);
-  hold('web1', false);
 
   await eventually('the plan asks', async () =>
     /^ask +asks you/m.test((await plan(command, 'status', 'release')).stdout),
   );
   expect(await plan(command, 'approve', 'release', 'ask')).toMatchObject({ code: 0, stderr: '' });
-  const { code, stdout } = await released;
-  expect([code, stdout]).toEqual([0, expect.stringMatching(/^smoke +changed +2 of 2$/m)]);
+  await (await cluster.connect()).await(`plans/release/runs/${started.stdout.trim()}/result`);
+  expect((await plan(command, 'status', 'release')).stdout).toMatch(/^smoke +changed +2 of 2$/m);
   expect(begun().toSorted()).toEqual(['db1', 'db1', 'db1', 'web1', 'web2', 'web2']);
   expect((await plan(command, 'status', 'earlier')).stdout).toMatch(/^prepare +changed +1 of 1$/m);
 
-  // Old and new relays take a plan of the new command, with the policies of the old version.
+  // A new plan runs with the policies of the old version.
   expect(await plan(command, 'run', cluster.path('both.yaml'))).toMatchObject({ code: 0 });
   expect(begun().slice(6).toSorted()).toEqual(nodes);
 });

@@ -1,6 +1,6 @@
-/** Runs that the first build with the queue has queued or stopped, after an upgrade. And the reverse, after a rollback. */
+/** Runs that the first build with the queue has queued or stopped, after an upgrade. And those of this build, after a rollback. */
 import { writeFileSync } from 'node:fs';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import {
   approvalKey,
@@ -13,7 +13,7 @@ import {
   writeNodeRecord,
   writeOrderResult,
 } from '../../src/orchestration/plans/index.ts';
-import { buildOf, firstWithQueue, type OtherBuild } from '../support/other-build.ts';
+import { buildOf, firstWithQueue, previousRelease, type OtherBuild } from '../support/other-build.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 
 const work = (name: string, targets: string, more = ''): string =>
@@ -214,15 +214,26 @@ test('a node that was switched off before the upgrade stops no queued run', asyn
 });
 
 // Promise: mixed-versions
-test('a waiting run of a plan without a limit does not wait for ever after a rollback', async ({ skip }) => {
-  const old = oldCommand(skip);
-  const site = await Site.begin(old);
-  await site.switchTo(command);
-  const [first, second] = [await site.start('pair'), await site.start('pair')];
-  await site.hasPlace(second, first.id);
-  await site.switchTo(old);
-  for (const one of [first, second]) {
-    await site.answer(one, ['web1 backup', 'web2 master']);
-    expect(await site.end(one)).toBe('ok');
-  }
-});
+test(
+  'running and queued runs of this build finish after a rollback',
+  { timeout: 1_200_000 },
+  async ({ skip }) => {
+    const found = await buildOf(previousRelease);
+    const last = typeof found === 'string' ? skip(found) : found;
+    onTestFinished(() => last.close());
+    const site = await Site.begin(last.command);
+    await site.switchTo(command);
+    const [first, second] = [await site.start('pair'), await site.start('pair')];
+    await site.hasPlace(second, first.id);
+    const asking = await site.start('asking');
+    await site.answer(asking, ['lb mute']);
+    await site.switchTo(last.command);
+    for (const one of [first, second]) {
+      await site.answer(one, ['web1 backup', 'web2 master']);
+      expect(await site.end(one)).toBe('ok');
+    }
+    await site.approve(asking);
+    await site.answer(asking, [...rollout, 'lb clear']);
+    expect(await site.end(asking)).toBe('ok');
+  },
+);

@@ -1,4 +1,4 @@
-/** Cancelling and resuming with the real builds from before the leader recorded cancellations. */
+/** Runs that real builds have cancelled without a record are resumed, once the server has been stopped and started with this release. */
 import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
@@ -114,35 +114,27 @@ class Site {
 }
 
 // Promise: mixed-versions
-test('a run is cancelled and resumed under a leader without loops', async ({ skip }) => {
-  const [withoutLoops = ''] = oldCommands(skip);
-  const site = await Site.start(withoutLoops);
-  expect(await site.resume(await site.cancelled(command, command, 'plain'))).toEqual(['web2/web.1']);
-  const late = await site.cancelled(command, command, 'plain');
-  await site.deleteOrders(late);
-  expect(await site.resume(late)).toEqual(['web2/web.1']);
+test('cancelled runs of the last build without loops are resumed after the upgrade', async ({ skip }) => {
+  const [old = ''] = oldCommands(skip);
+  const site = await Site.start(old);
+  const cancelled = await site.cancelled(old, old, 'plain');
+  const longAgo = await site.cancelled(old, old, 'plain');
+  await site.deleteOrders(longAgo);
+  await site.upgrade();
+  for (const id of [cancelled, longAgo]) expect(await site.resume(id)).toEqual(['web2/web.1']);
 });
 
 // Promise: mixed-versions
-test('under a leader that records no cancellation, a resume relies on the orders, or refuses', async ({
+test('a run that was cancelled by a command that could not read it is resumed from its orders, or refused', async ({
   skip,
 }) => {
   const [withoutLoops = '', withLoops = ''] = oldCommands(skip);
   const site = await Site.start(withLoops);
-  expect(await site.resume(await site.cancelled(command, command, 'roll'))).toEqual([
-    'web2/web.update@web2.1',
-  ]);
-  expect(await site.resume(await site.cancelled(command, withoutLoops, 'lockstep'))).toEqual([
-    'web2/second.1',
-  ]);
-
-  // Today's command stores the record of a loop itself.
-  const recorded = await site.cancelled(command, command, 'roll');
-  await site.deleteOrders(recorded);
-  expect(await site.resume(recorded)).toEqual(['web2/web.update@web2.1']);
-
-  const incomplete = await site.cancelled(command, withoutLoops, 'lockstep');
+  const withOrders = await site.cancelled(withLoops, withoutLoops, 'lockstep');
+  const incomplete = await site.cancelled(withLoops, withoutLoops, 'lockstep');
   await site.deleteOrders(incomplete);
+  await site.upgrade();
+  expect(await site.resume(withOrders)).toEqual(['web2/second.1']);
   expect(await site.plan(command, 'resume', incomplete, '--no-wait')).toMatchObject({
     stderr: expect.stringContaining('no record of which nodes were left half-way: check the nodes') as string,
   });

@@ -1,7 +1,7 @@
-/** Turns and approvals during an upgrade: servers, relays, commands and the Puppet module of the first release with turns, beside this build's. */
+/** Turns during an upgrade: servers, relays, commands and the Puppet module of the last release, beside this build's. */
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { buildOf, firstWithTurns, type OtherBuild } from '../support/other-build.ts';
+import { buildOf, previousRelease, type OtherBuild } from '../support/other-build.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 import { PuppetAgents, puppetVersion } from '../support/puppet-agents.ts';
 
@@ -13,7 +13,7 @@ let cluster: ProcessCluster;
 let agents: PuppetAgents;
 
 beforeAll(async () => {
-  old = await buildOf(firstWithTurns);
+  old = await buildOf(previousRelease);
   if (typeof old === 'string') return console.warn(`SKIPPED: turns are not tested during an upgrade: ${old}`);
   cluster = await ProcessCluster.create({ servers: 1, command: old.command });
   cluster.startServer(1, { command: old.command });
@@ -40,18 +40,7 @@ const take = (program: string, node: string, name: string, then = 'true') =>
 const turns = async (): Promise<string> =>
   (await run(['turns', '--profile', cluster.path('admin.yaml')])).stdout;
 
-const operate = (program: string, ...args: string[]) =>
-  run([...args, '--profile', cluster.path('admin.yaml')], { command: program, cwd: cluster.path() });
-
-test('a run that has an approval with a rule waits under the old server', async ({ skip }) => {
-  const build = typeof old === 'string' ? skip(old) : old;
-  writeFileSync(cluster.path('control.yaml'), 'steps: [{ name: gate, approve: { question: Go? } }]');
-  expect((await operate(command, 'plan', 'run', './control.yaml', '--no-wait')).code).toBe(0);
-  expect((await operate(build.command, 'plan', 'status', 'control')).stdout).toContain('newer_servers');
-  expect((await operate(command, 'plan', 'cancel', 'control')).code).toBe(0);
-  expect((await operate(command, 'plan', 'status', 'control')).stdout).toContain('cancelled');
-});
-
+// Promise: mixed-versions
 test('a turn stays held while servers and relays are upgraded, and each release continues the turns of the other', async ({
   skip,
 }) => {

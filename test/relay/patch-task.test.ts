@@ -1,18 +1,9 @@
 /** The task futurestore::patch with programs in place of apt and dnf. `test/processes/patch-with-*.test.ts` have the real ones. */
 import { spawnSync } from 'node:child_process';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { TaskLibrary } from '../../src/orchestration/work/index.ts';
 import { hasProcFor } from '../support/requirements.ts';
 
 const isLinux = hasProcFor('the patch task');
@@ -148,9 +139,3 @@ esac`,
     expect(patch({})).toMatchObject({ status: 1, said: 'Error: Failed to download metadata' });
   },
 );
-
-test('it is there beside an older version of the module, which has no tasks', () => {
-  mkdirSync(join(directory, 'modules', 'futurestore', 'lib'), { recursive: true });
-  const found = new TaskLibrary([join(directory, 'modules')]).find('futurestore::patch');
-  expect(found).toMatchObject({ facts: { supportsNoop: true } });
-});

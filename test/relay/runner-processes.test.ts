@@ -1,6 +1,4 @@
 /** The built process that executes an order. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import {
   existsSync,
   mkdirSync,
@@ -88,13 +86,6 @@ test("the error of a prepared process is in its order's log", async () => {
   rmSync(join(directory, 'task.json'));
   await new Promise<void>((exited) => runners.start(directory, exited));
   expect(readFileSync(join(directory, 'log'), 'utf8')).toContain('ENOENT');
-});
-
-test('a relay of an older version can start it, with the directory as an argument', async () => {
-  const directory = orderDirectory('order');
-  const child = spawn(process.execPath, [script, directory], { stdio: 'ignore' });
-  await once(child, 'exit');
-  expect(outputIn(directory)).toBe(`${child.pid} ${directory}`);
 });
 
 test("it outlives Puppet's lock, because a waiting Puppet run still looks it up", async () => {

@@ -119,7 +119,7 @@ const truncationNote = ({ targets }: OutputGroup, commandLineReference: string):
   const fullBytes = target.output?.bytes ?? 0;
   if (fullBytes <= Buffer.byteLength(outputText(target))) return [];
   const command = `futurestore output ${escapeForTerminal(commandLineReference)} ${escapeForTerminal(target.node)}`;
-  // Older relays report no checksum.
+  // A stored result can lack the checksum.
   const doubt = targets.length > 1 && target.output?.sum === undefined ? ', the rest may differ' : '';
   return [`(last part of ${amountOfBytes(fullBytes)}${doubt}; full output: ${command})`];
 };

@@ -3,7 +3,7 @@
  *
  * The database has an entry for each run, which is built from two sources. Events say who did what, and stay in the store for a long time.
  * The run's futures add its nodes and their outcomes, but may be deleted seconds after it finishes. A periodic sweep over these futures
- * finds the runs that have no events: those of older servers, and those whose events are gone.
+ * finds the runs that have no events: those that were stored without any, and those whose events are gone.
  *
  * If something was deleted before it was copied, a gap is recorded: a period for which the history may be incomplete.
  */

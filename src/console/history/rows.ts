@@ -71,7 +71,7 @@ export class DamagedRecordError extends Error {
 export const encodeRecord = (key: string, value: unknown): string =>
   withTextChecksum(key, JSON.stringify(value));
 
-/** Throws a `DamagedRecordError`. The records of older consoles have no checksum. */
+/** Throws a `DamagedRecordError`. A record in the first format has no checksum. */
 export const decodeRecord = (key: string, record: string): unknown => {
   try {
     return JSON.parse(verifyText(key, record) ?? '');

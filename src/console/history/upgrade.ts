@@ -1,4 +1,4 @@
-/** Brings a history that an older console has written up to date. Older consoles can still use it afterwards. */
+/** Brings a history in an earlier format up to date. A console of the last release can still use it afterwards. */
 import { ifAllowed, type StoreReader } from '../../orchestration/operations/index.ts';
 import {
   autoRerunPlanName,
@@ -31,7 +31,7 @@ const mayBePrivate = async (client: Client, output: OutputStore, summary: EntryS
   return plan === undefined || hasPrivateOutput(plan);
 };
 
-/** Older consoles have kept private output in the causes of failed runs. */
+/** An earlier format has private output in the causes of failed runs. */
 const removePrivateCauses = async (
   client: Client,
   database: HistoryDatabase,

@@ -19,8 +19,8 @@ export interface CallersOptions {
   readonly watchEveryMs: number;
 }
 
-/** Only the plan and run endpoints check the leader's version. WebSockets, tokens from /auth/ and page actions can act without them. */
-const skipsLeaderVersionCheck = ({ url = '', headers }: IncomingMessage): boolean =>
+/** Only the plan and run endpoints count a job's actor. WebSockets, tokens from /auth/ and page actions can act without them. */
+const bypassesActorRule = ({ url = '', headers }: IncomingMessage): boolean =>
   headers.upgrade !== undefined || url.startsWith('/auth/') || url.startsWith('/api/v1/actions');
 
 export class Callers {
@@ -72,10 +72,9 @@ export class Callers {
 
   async #findCiJob(request: IncomingMessage, token: string): Promise<Session> {
     const job = await this.#options.ci.verify(token);
-    // The person who triggered a CI job (its actor) must not approve the job's runs, but a leader of an older release does not enforce
-    // this. So a job with such a person may only act through endpoints that check the leader's version.
+    // The person who triggered a CI job (its actor) must not approve the job's runs.
     const isTriggeredByPerson = job.actor?.person !== undefined;
-    if (isTriggeredByPerson && skipsLeaderVersionCheck(request))
+    if (isTriggeredByPerson && bypassesActorRule(request))
       throw new HttpError(
         403,
         `the CI rule ${job.name} has actors, so its jobs cannot use this path: use /api/v1/plans and /api/v1/runs`,

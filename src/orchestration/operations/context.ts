@@ -51,7 +51,7 @@ export interface StoreClient extends StoreReader {
   /** Encrypts for the certificates of these nodes. A relay does not offer it. */
   sealPackage?(content: Uint8Array, nodes: readonly string[], options: RequestOptions): Promise<Uint8Array>;
   openStream?(request: StreamRequest): Promise<Stream>;
-  /** The key by which nodes recognise this client in streams. Undefined through a relay that is too old for streams. */
+  /** The key by which nodes recognise this client in streams. */
   callerKey?(): Promise<string | undefined>;
   /** The client's own rules, as a policy document. A relay does not offer it. */
   rights?(options: RequestOptions): Promise<{ readonly document: Uint8Array }>;

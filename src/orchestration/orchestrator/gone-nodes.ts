@@ -2,7 +2,7 @@
  * Deletes the status records of nodes that have been offline for a week. Their values, and turns that they keep, stay.
  *
  * Only time in which the servers ran counts. Each sweep adds it up in the store, so the count outlasts elections and restarts. No other
- * timer ends a node, except the TTL of an older relay's record.
+ * timer ends a node, except a TTL on its stored record.
  */
 import { dayMs } from '../../lib/values/index.ts';
 import { limits, type Future, type Operation } from '../../protocol/index.ts';
@@ -100,7 +100,7 @@ const countOperation = (node: string, offlineMs: number, before: Future | undefi
 const refusalOf = (outcome: WriteOutcome): string | undefined =>
   outcome.kind === 'refused' ? outcome.failure.message : undefined;
 
-/** Uses the node's permissions, which also work beside older servers. Only if it has lost them, the servers write as themselves. */
+/** Uses the node's permissions. Only if it has lost them, the servers write as themselves. */
 function* write(
   { store }: Context,
   producer: string,
@@ -141,7 +141,7 @@ function* countOrForget(context: Context, node: string, trace: Future): Coroutin
   const connection = status.get(connectionKey(node));
   const stored = status.get(nodeRecordKey(node));
   const record = isOpen(stored) ? stored : undefined;
-  // An older relay, or a node without one, has only a record.
+  // A node can have only a record, for example if it has no relay.
   if (connection === undefined ? yield* isCurrent(context, record) : isOpen(connection)) {
     if (count !== undefined) yield* write(context, count.producer, [deleteIfUnchanged(count)]);
     return undefined;

@@ -3,7 +3,8 @@ import { codeOf } from '../../lib/values/index.ts';
 import { FuturestoreError } from '../../client/index.ts';
 import type { Stream, StreamChunk } from '../../client/index.ts';
 import { timerMsMax } from '../../protocol/index.ts';
-import { outputIsGone } from '../plans/index.ts';
+import { nodeOfKey, nodeRecordKey } from '../../protocol/keys/index.ts';
+import { hasOldRelay, nodesIn, oldRelayText, outputIsGone } from '../plans/index.ts';
 import type { OrderDataKind } from '../plans/index.ts';
 import type { OutputClient, FetchedOutput } from './parts.ts';
 
@@ -75,9 +76,21 @@ export class OutputCursor {
       return { at: this.#offset, bytes: new Uint8Array(), isLast: true, ...(isGone && { isGone }) };
     } catch (error) {
       this.close();
-      if (codeOf(error) === 'TIMED_OUT') return undefined;
-      throw error;
+      if (codeOf(error) !== 'TIMED_OUT') throw error;
+      await this.#refuseOldRelay();
+      return undefined;
     }
+  }
+
+  /** A relay without streams is as silent as an offline one, so a reader would ask it forever. */
+  async #refuseOldRelay(): Promise<void> {
+    const { order, signal } = this.#options;
+    const node = nodeOfKey(order) ?? '';
+    const limits = { timeoutMs: this.#timeoutMs, ...(signal && { signal }) };
+    // If the record cannot be read, the node counts as offline.
+    const future = await this.#client.get?.(nodeRecordKey(node), limits).catch(() => undefined);
+    if (future !== undefined && hasOldRelay(nodesIn([future])[0]?.nodeRecord))
+      throw new FuturestoreError('VERSION_NOT_SUPPORTED', oldRelayText(`the relay on ${node}`));
   }
 
   async #open(timeoutMs = this.#timeoutMs): Promise<OpenStream> {

@@ -1,6 +1,10 @@
-import type { Stream, StreamRequest } from '../../client/index.ts';
+import type { Future, Stream, StreamRequest } from '../../client/index.ts';
 
 export interface OutputClient {
+  get?(
+    key: string,
+    limits: { readonly timeoutMs: number; readonly signal?: AbortSignal },
+  ): Promise<Future | undefined>;
   openStream?(request: StreamRequest): Promise<Stream>;
 }
 

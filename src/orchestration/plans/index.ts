@@ -198,7 +198,7 @@ export { arrangedNet } from './drawing/arrangement.ts';
 export { netOfRun } from './drawing/marking.ts';
 export { withExistingValues } from './check/values.ts';
 export { namedMax, nodeNamesText } from './nodes/node-names.ts';
-export { nodeRecordsByName, unfitNodesProblem } from './nodes/unfit-nodes.ts';
+export { nodeRecordsByName, oldRelaysProblem, unfitNodesProblem } from './nodes/unfit-nodes.ts';
 export { provePlan, type PlanProof } from './proof/prove.ts';
 export { proofLines } from './proof/report.ts';
 export { withEnforcedApprovals } from './proof/controls.ts';

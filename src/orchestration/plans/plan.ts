@@ -215,7 +215,7 @@ export interface PlanResult {
   readonly isProvisional?: true;
   /** Set in the record that replaces such a result: the cluster time at which that was written. */
   readonly cancelledAtMs?: number;
-  /** A restore has cancelled the run, and `steps` are as of the snapshot. Read it with `wasCancelledByRestore`. */
+  /** A restore has cancelled the run, and `steps` are as of the snapshot. */
   readonly isRestored?: true;
   readonly steps: readonly StepResult[];
 }
@@ -240,7 +240,7 @@ export interface StepResult {
   readonly halfDone?: readonly string[];
   /** In a loop or a step with a limit: the targets whose work may have begun, and was stopped before its end. */
   readonly interrupted?: readonly string[];
-  /** The other targets of such a step whose work may have begun, and did not succeed. Earlier releases lack it (`engine/earlier-results.ts`). */
+  /** The other targets of such a step whose work may have begun, and did not succeed. */
   readonly failed?: readonly string[];
   /** The targets that failed or were skipped, with the cause. */
   readonly leftOut: Readonly<Record<string, Pick<OrderResult, 'outcome' | 'cause'>>>;

@@ -17,7 +17,7 @@ export interface SeenNodeRecord {
   /** Set only for a node without a relay, whose Puppet agent runs on its own schedule. */
   readonly ownSchedule: OwnSchedule | undefined;
   readonly facts: NodeRecord['facts'];
-  /** Cluster time. An older relay's node record expires when the relay has been offline for a week. */
+  /** Cluster time. A node record with a TTL expires when its relay has been offline for that long. */
   readonly expiredAtMs?: number;
 }
 

@@ -107,7 +107,7 @@ export const withBlame = (site: RerunSite, node: string, state: NodeState): Node
 
 const earlierSuspects = new WeakMap<Breakage, readonly Suspect[]>();
 
-/** An earlier release has recorded only `causes`. */
+/** A stored state can have only `causes`. */
 export const suspectsOf = (site: RerunSite, { inputs }: NodeState, broken: Breakage): readonly Suspect[] => {
   const suspects =
     broken.suspects ??

@@ -79,7 +79,7 @@ const changeText = (source: Source | KeySource, label: string): string => {
 export const kindOfInput = (site: RerunSite, input: Cause['input']): string =>
   firstLabelOf(site, input).replace(/ <<\|.*/s, '');
 
-/** The id under which earlier releases know the change of a source or, without one, of a whole input. */
+/** The id under which `streaks` stores the change of a source or, without one, of a whole input. */
 export const labelledId = (site: RerunSite, input: Cause['input'], source?: Source): number =>
   digestOf(source === undefined ? firstLabelOf(site, input) : `${firstLabelOf(site, input)} ${source.name}`);
 

@@ -209,7 +209,7 @@ const updated = (
     const stored = headcounts.get(input.name);
     if (stored !== undefined && stored.isOfAddedNames !== kindOfCount(site, input.name).isOfAddedNames) {
       const isApplied = input.digest === presentDigest(site, node, input);
-      // An older service has taken over, whose rows cannot show that the nodes are back.
+      // The answer is in the format without added names, whose rows cannot show that the nodes are back.
       if (!isApplied && stored.isOfAddedNames && stored.isHeld) continue;
       if (isApplied && run !== 'running' && nowMs >= (stored.peak?.untilMs ?? 0))
         hasChanged = headcounts.delete(input.name);

@@ -33,7 +33,7 @@ const chainOf = (
   return isDuringRerun && !hasRunSince ? rerun.chain : [];
 };
 
-/** A loop that an earlier release has stopped stays stopped, so that an upgrade causes no rerun. */
+/** A loop that is stored as stopped in `streaks` stays stopped, so that an upgrade causes no rerun. */
 const isStoppedByStreak = (site: RerunSite, { streaks }: NodeState, { input, source }: Cause): boolean => {
   const { loopRunsMax } = site.settings;
   const isAtLeast = (id: () => number, countMin: number): boolean =>

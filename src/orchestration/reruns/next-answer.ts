@@ -180,7 +180,7 @@ const nextSources = (stored: Answer | undefined, result: QueryResult): readonly 
 };
 
 /**
- * The stored answer of an earlier release has all rows in one source without a name. If that were simply replaced, each node would seem to
+ * An answer in the first stored format has all rows in one source without a name. If that were simply replaced, each node would seem to
  * have joined, and the holds on that source would end. So the names appear only with a change whose producer is known, outside a trial.
  * Returns the answer with a source for each node, or undefined while the rows must stay without names.
  */

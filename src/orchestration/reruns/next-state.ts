@@ -124,7 +124,7 @@ export const nextState = (
   return withBlame(site, node.name, state);
 };
 
-/** What the state must keep of PuppetDB's present, and what an earlier release has not recorded. Undefined if it has all that. */
+/** What the state must keep of PuppetDB's present, and what its stored format lacks. Undefined if it has all that. */
 export const completedState = (site: RerunSite, node: SiteNode, nowMs: number): NodeState | undefined => {
   const { name, state, lastRun } = node;
   if (state === undefined) return undefined;

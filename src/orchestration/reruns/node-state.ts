@@ -1,7 +1,7 @@
 /**
  * The value of `reruns/nodes/NODE`: what the orchestrator knows about a node's last Puppet run and its last rerun.
  *
- * Servers of earlier releases read and write it too. They ignore unknown fields, but need all required ones, and no new value of `hold`.
+ * Servers of the last release read and write it too. They ignore unknown fields, but need all required ones, and no new value of `hold`.
  */
 import {
   flag,
@@ -144,7 +144,7 @@ export interface NodeState {
     { readonly environment: string; readonly runs: number; readonly sinceMs: number } | undefined;
   /** Why it needs one more run although no input has changed. */
   readonly extraRun?: 'follow_up' | 'missed_queries' | undefined;
-  /** The loop counters of an earlier release, by `labelledId`. They apply until the node's next run. */
+  /** The loop counters of the first stored format, by `labelledId`. They apply until the node's next run. */
   readonly streaks: readonly { readonly cause: number; readonly count: number }[];
   /** Set when Puppet newly fails in a run that applies a change, until the node has recovered. */
   readonly broken?: Breakage | undefined;

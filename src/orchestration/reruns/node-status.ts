@@ -3,7 +3,7 @@
  *
  * If its changed inputs call for a rerun, this looks for a reason to withhold it, and then for one to delay it.
  */
-import { nodeNamesText } from '../plans/index.ts';
+import { nodeNamesText, oldRelayText } from '../plans/index.ts';
 import type { Audiences } from './audiences.ts';
 import { failureText } from './breakage.ts';
 import { causesText, fingerprintOf, wasUnreadable, type Cause } from './causes.ts';
@@ -123,8 +123,8 @@ const heldStatus = ({ site, node, state }: Subject, need: NeededRerun): RerunSta
     );
   const pausedBy = node.pausedBy ?? site.pausedBy;
   if (pausedBy !== undefined) return status('paused', `paused by ${pausedBy}`);
+  if (node.relay?.isTooOld === true) return status('no_orders', oldRelayText('its relay'));
   if (node.relay?.acceptsAgent !== true) return status('no_orders', 'its relay does not accept agent orders');
-  if (!node.relay.knowsReruns) return status('no_orders', 'its relay is too old for reruns: update it');
   if (node.isOffline === true) return offlineStatus(node);
   if (node.planTurns.length > 0)
     return status('turn', `a plan is using its turn ${node.planTurns.join(', ')}`);

@@ -57,7 +57,7 @@ const reportedRunState = (producer: SiteNode, { sinceMs }: Cause, nowMs: number)
 const runStateOf = (site: RerunSite, cause: Cause, nowMs: number): RunState => {
   const { input, source } = cause;
   if (source === undefined || source.digest === absentDigest) return 'succeeded';
-  // A service of an earlier release reports neither types nor runs.
+  // A stored answer can have neither types nor runs.
   const isFollowedByService = input.kind === 'question' && site.answers.get(input.name)?.types !== undefined;
   if (isFollowedByService && source.run === undefined) return 'succeeded';
   const producer = producerNodeOf(site, cause);

@@ -14,7 +14,7 @@ interface RunEvidence {
 
 export type Trial = Pick<NonNullable<Source['trial']>, 'kind' | 'doubt'>;
 
-/** Undefined for a real run. Earlier releases know only two kinds, so a doubt is stored as `noop`. */
+/** Undefined for a real run. The stored format has only two kinds, so a doubt is stored as `noop`. */
 export const trialFrom = ({ isForAgent, isNoop, isInUsualEnvironment }: RunEvidence): Trial | undefined => {
   if (!isForAgent) return { kind: 'noop', doubt: 'no_run' };
   if (isNoop === true) return { kind: 'noop' };

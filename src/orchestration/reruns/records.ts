@@ -40,8 +40,8 @@ export interface Input {
 }
 
 /**
- * Turns a question's ID into that of its steady form (`steady-questions.ts`). Older services still decrypt it, since they read an ID as
- * hexadecimal up to the first other character.
+ * Turns a question's ID into that of its steady form (`steady-questions.ts`). An ID is decrypted as hexadecimal up to the first
+ * other character.
  */
 export const steadySuffix = '-steady';
 
@@ -92,7 +92,7 @@ export const hasNewCatalog = ({ catalog: { uuid, cached = 'not_used' } }: RunRep
 export interface Question {
   /** Public, so it contains no query text. */
   readonly label: string;
-  /** A longer label from a later draft. Earlier releases have stored labels without a collector's filter or a query's caller. */
+  /** A longer label from a later draft. A stored label can lack a collector's filter or a query's caller. */
   readonly fullLabel?: string | undefined;
   /** The query, which the PuppetDB service decrypts. */
   readonly encrypted: string;
@@ -139,7 +139,7 @@ export interface Answer {
   readonly types?: readonly string[];
   /** How many rows name no node. With `hasAddedNames`: how many more rows than producers there are. */
   readonly anonymousRows?: number;
-  /** The query does not select `certname`, but the service has. Earlier releases have counted each of these rows as a producer. */
+  /** The query does not select `certname`, but the service has. A count in the first stored format has each of these rows as a producer. */
   readonly hasAddedNames?: true;
   /** The service knows steady questions, and this is one. */
   readonly omitsMeasurements?: true;

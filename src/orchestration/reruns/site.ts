@@ -91,11 +91,11 @@ export interface SiteNode {
   lastRun?: StoredRun | undefined;
   /** The runs with a new catalog that `lastRun` has followed before the state could record them, oldest first. */
   earlierRuns?: readonly StoredRun[] | undefined;
-  /** Whether its relay accepts orders to run the Puppet agent, and is new enough for reruns. Undefined without a relay. */
+  /** Whether its relay accepts orders to run the Puppet agent, which one that is too old does not. Undefined without a relay. */
   relay?:
     | {
         readonly acceptsAgent: boolean;
-        readonly knowsReruns: boolean;
+        readonly isTooOld: boolean;
         readonly sessionGraceMs: number;
         /** When it last wrote its node record. */
         readonly heardAtMs: number;
@@ -135,10 +135,10 @@ const relayOf = (nodeRecord: Future | undefined): SiteNode['relay'] => {
   // The PuppetDB service writes node records with `ownSchedule` for nodes that have no relay.
   if (record === undefined || record.ownSchedule !== undefined) return undefined;
   return {
-    acceptsAgent: record.takes.includes('agent'),
+    acceptsAgent: record.takes.includes('agent') && !hasOldRelay(record),
     sessionGraceMs: record.sessionGraceMs ?? 0,
     heardAtMs: nodeRecord?.changedAtMs ?? 0,
-    knowsReruns: !hasOldRelay(record),
+    isTooOld: hasOldRelay(record),
   };
 };
 

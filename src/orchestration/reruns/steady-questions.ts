@@ -2,9 +2,9 @@
  * A steady question is a query for facts whose digest omits measurements, such as the uptime. The module, the servers and the PuppetDB
  * service are upgraded separately, and digests of different kinds must never be compared:
  *
- * - The module records the ordinary input too, which is all that older servers read. An older module records only that.
+ * - The module records the ordinary input too. A stored run can have only that.
  * - The steady question has an ID of its own, so both kinds of consumers can exist at once.
- * - An older service answers it with the measurements. So the node's state keeps both digests, and uses the one that fits the answer.
+ * - A stored answer can include the measurements. So the node's state keeps both digests, and uses the one that fits the answer.
  */
 import type { NodeState } from './node-state.ts';
 import type { Input } from './records.ts';

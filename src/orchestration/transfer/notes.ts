@@ -9,7 +9,7 @@
  *   end       node: `exit`; caller: `verdict`. Only if the caller gets output or files
  *
  * A tree is an `entry` for each directory and file, each file followed by its data, and then `tree_end`. In a download, `discard`
- * withdraws the last file, which changed while it was sent. An older caller fails on that note.
+ * withdraws the last file, which changed while it was sent.
  */
 import {
   byKind,

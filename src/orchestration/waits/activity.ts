@@ -37,8 +37,6 @@ export interface Activity {
 
 /** A program that has left a declared value pending for this long is presumed to have failed. */
 const programTimeoutMs = 10 * 60 * 1000;
-/** A relay can serve programs for this long before it records its start time, `relaySinceMs`. */
-const relayStartMs = 10 * 1000;
 
 const busyWith = (worker: Worker): Activity => ({ worker, idleSinceMs: 0 });
 
@@ -64,10 +62,8 @@ export const activityOn = (
   const runEndTimes = runs.filter(({ isRunning }) => !isRunning).map(({ changedAtMs }) => changedAtMs);
   if (declaredAtMs === undefined) return { idleSinceMs: Math.max(0, ...runEndTimes) };
 
-  // `relaySinceMs` is set only for older versions of the relay, which forget their declarations when they restart.
-  const relayRestartedAtMs = (state?.relaySinceMs ?? 0) - relayStartMs;
   // The value is abandoned by the first of these events that follows its declaration.
-  const eventTimes = [...runEndTimes, relayRestartedAtMs, sessionLostAtMs];
+  const eventTimes = [...runEndTimes, sessionLostAtMs];
   const timesAfterDeclaration = eventTimes.filter((atMs) => atMs > declaredAtMs);
   if (timesAfterDeclaration.length > 0) return { idleSinceMs: Math.min(...timesAfterDeclaration) };
 

@@ -56,7 +56,7 @@ const failedResourcesText = (failed: unknown): string | undefined => {
   return `${stringOrEmpty(first['resource'])} failed: ${stringOrEmpty(first['message'])}${more}`;
 };
 
-/** The cause of a run's outcome (format: puppet/README.md). Older versions of the module wrote none, so it is derived for them. */
+/** The cause of a run's outcome (format: puppet/README.md). It is derived for a stored outcome that has none. */
 const causeOf = ({ cause, failed, completed, catalog }: RunOutcome): string => {
   if (typeof cause === 'string') return cause;
   const causes: string[] = [];

@@ -23,13 +23,13 @@ export const offlineNodes = (connections: readonly Future[]): ReadonlySet<string
 /** What the store has about a node. */
 export interface NodeFacts {
   readonly node: string;
-  /** The relay writes this at startup and once a day. Older relays write it only at startup. */
+  /** The relay writes this at startup and once a day. */
   readonly nodeRecord?: NodeRecordFacts;
   /** The connection future. It must come from `list` or `get`, because subscriptions do not report lost connections. */
   readonly connection?: Pick<Future, 'state' | 'changedAtMs' | 'producerGoneSinceMs'>;
   /** Unfinished runs first, then newest first. */
   readonly runs: readonly NodeRun[];
-  /** A fallback for when the relay is too old to publish its connection, or policies hide it. */
+  /** A fallback for when policies hide the connection. */
   readonly heard?: ConnectionHint;
 }
 
@@ -65,8 +65,6 @@ export interface NodeState {
   readonly sinceMs?: number;
   /** When the node last did something that the store knows of. Absent if it is connected, or has never done anything. */
   readonly lastSeenMs?: number;
-  /** When the relay started. Only set for older relays, which forget pending declarations when they restart. */
-  readonly relaySinceMs?: number;
   /** Unfinished runs first, then newest first. */
   readonly runs: readonly NodeRun[];
 }
@@ -74,7 +72,7 @@ export interface NodeState {
 /** Four missed runs, at the Puppet agent's default interval of 30 minutes. */
 const overdueAfterMs = 2 * 3600 * 1000;
 
-/** Assumed for relays that do not report their session grace period. */
+/** Assumed if the node record has no session grace period. */
 const defaultGraceMs = 10 * 60 * 1000;
 
 const tones: Readonly<Record<string, NodeTone>> = {
@@ -103,8 +101,8 @@ export const isLongOffline = (connection: NodeFacts['connection'], nowMs: number
   connection?.state === 'rejected' && nowMs - connection.changedAtMs >= nodeGoneAfterMs;
 
 /**
- * Such a node is not listed. It has lost its permissions, so older servers can neither count its time offline nor delete its records.
- * `countedAtMs`: when they last counted that time.
+ * Such a node is not listed. Its record has expired, and the servers have not deleted its other keys yet.
+ * `countedAtMs`: when they last counted its time offline.
  */
 export const isGone = (
   { nodeRecord, connection, heard }: NodeFacts,
@@ -117,16 +115,14 @@ export const isGone = (
   (countedAtMs === undefined || nowMs - countedAtMs >= nodeGoneAfterMs);
 
 export const nodeState = (facts: NodeFacts, nowMs: number): NodeState => {
-  const { node, nodeRecord, runs } = facts;
+  const { node, runs } = facts;
   const connection = connectionOf(facts, nowMs);
   const [latest] = runs;
-  const relaySinceMs = startOfOlderRelay(nodeRecord);
   const lastSeenMs = connection.kind === 'connected' ? undefined : lastSignOfLifeMs(facts, connection);
   const common = {
     node,
     connection,
     runs,
-    ...(relaySinceMs !== undefined && { relaySinceMs }),
     ...(lastSeenMs !== undefined && { lastSeenMs }),
   };
   if (connection.kind === 'away')
@@ -140,13 +136,6 @@ export const nodeState = (facts: NodeFacts, nowMs: number): NodeState => {
   if (latest === undefined) return { ...common, tone: 'off', status: 'no run', detail: '' };
   const { status, detail, changedAtMs: sinceMs } = latest;
   return { ...common, tone: toneOf(status), status, detail, sinceMs };
-};
-
-/** An older relay is recognised by reporting no grace period. It writes its node record only at startup, which gives its start time. */
-const startOfOlderRelay = (nodeRecord: NodeRecordFacts | undefined): number | undefined => {
-  if (nodeRecord === undefined) return undefined;
-  const hasRelay = nodeRecord.ownSchedule === undefined;
-  return hasRelay && nodeRecord.sessionGraceMs === undefined ? nodeRecord.writtenAtMs : undefined;
 };
 
 const offlineDetail = (latest: NodeRun | undefined): string => {

@@ -60,14 +60,8 @@ const findModules = (
 ): ReadonlyMap<string, string> => {
   // Filled from the lowest precedence to the highest, so that later entries overwrite earlier ones.
   const modules = new Map<string, string>([[bundledName, bundledModule]]);
-  for (const directory of modulePath.toReversed()) {
-    for (const module of namesIn(directory)) {
-      const path = join(directory, module);
-      // Older versions of our module have no tasks, and must not hide the bundled ones.
-      if (module === bundledName && !existsSync(join(path, 'tasks'))) continue;
-      modules.set(module, path);
-    }
-  }
+  for (const directory of modulePath.toReversed())
+    for (const module of namesIn(directory)) modules.set(module, join(directory, module));
   if (project !== undefined) modules.set(project.name, project.directory);
   return modules;
 };

@@ -7,8 +7,7 @@ import { executeOrder } from './carry-out.ts';
 import { orderMarkerVariable } from './task.ts';
 
 process.once('exit', stopCompiler);
-// A relay of an older version that is still running passes it as an argument.
-const directory = process.argv[2] ?? readFileSync(0, 'utf8');
+const directory = readFileSync(0, 'utf8');
 // The order was not started, or the relay has died.
 if (directory === '') process.exit();
 // Child processes inherit this variable, by which the relay finds them if this process dies.

@@ -186,7 +186,7 @@ const storableMembers = (result: TaskResult): TaskResult => {
   );
 };
 
-/** Turns numbers that a double cannot hold into strings, because older servers refuse an outcome that has one. */
+/** Turns numbers that a double cannot hold into strings, because the stored result cannot have one. */
 const withoutLongNumbers = (value: ParameterValue): ParameterValue => {
   if (value instanceof LongNumber) return value.digits;
   if (isList(value)) return value.map(withoutLongNumbers);

@@ -10,7 +10,7 @@ import type { Attachment, OrderResult, Placement } from '../../orchestration/pla
 import type { RunnerLabel } from '../../orchestration/processes/index.ts';
 
 export interface RunnerInput {
-  /** The orders' keys and directory, by which other processes identify the runner. Absent if an older relay wrote the file. */
+  /** The orders' keys and directory, by which other processes identify the runner. Absent in the file's first format. */
   readonly label?: RunnerLabel;
   /** Run in sequence, until one fails. */
   readonly commands: readonly Command[];

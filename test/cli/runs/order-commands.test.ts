@@ -310,7 +310,7 @@ describe('a signed catalog', () => {
 
   test.each([
     [
-      'a relay is older',
+      'a relay has no key',
       { web1: withKey(), web2: web },
       undefined,
       'web2 cannot decrypt catalogs: the relay',

@@ -291,7 +291,7 @@ test('--run-as and --env-var are in the order, and nothing starts if a relay is 
     runCommand(['command', 'run', 'id', '--nodes', nodes, '--run-as', 'app', '--env-var', 'A=b=c'], {
       client: cluster.client,
     });
-  expect((await run('web*')).stderr).toContain('the relay on web2 is from before 0.5');
+  expect((await run('web*')).stderr).toContain('the relay on web2 runs a release before 0.5');
   expect((await run('web1')).code).toBe(0);
   expect(works).toEqual([{ kind: 'command', command: 'id', runAs: 'app', envVars: { A: 'b=c' } }]);
 });

@@ -148,8 +148,10 @@ test('reports output that the node has lost, and a run that the servers have del
 });
 
 test('reports a relay without streams', async () => {
-  await rig.node('old');
+  const { client } = await rig.node('old');
+  const record = { version: '0.2.0', takes: ['apply'], variables: {}, start: '1' };
   const address = await run({ apply: 'shop', targets: 'old' });
+  await client.resolve('nodes/old/relay', { json: record }, { supersede: true });
   await collect();
   expect(await logOf(address)).toMatch(/The output is missing: .* too old/);
 });

@@ -142,7 +142,7 @@ test('orders follow only the approvals of enough different, eligible people, als
   await asked();
   for (const again of ['sso:bob', 'sso:Bob@example.com'])
     expect(await answer(again, dba)).toContain('each person counts once');
-  expect(await answer('agents:carol', undefined)).toContain('an older server accepted it');
+  expect(await answer('agents:carol', undefined)).toContain('stored without its author');
   expect(await answer('agents:carol', [], { question: 1 })).toContain(
     'not an answer to the current question',
   );

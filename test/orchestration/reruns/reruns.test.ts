@@ -402,7 +402,7 @@ describe('no surprises', () => {
     ['turn', 'nodes/lb/turns/web/plan', {}],
     ['busy', 'nodes/lb/runs/other', 'pending'],
     ['no_orders', 'nodes/lb/relay', { version: '1', takes: ['apply'], variables: {}, start: '1' }],
-    ['no_orders', 'nodes/lb/relay', { version: 'older', takes: ['agent'], variables: {}, start: '1' }],
+    ['no_orders', 'nodes/lb/relay', { version: '0.4.2942', takes: ['agent'], variables: {}, start: '1' }],
     ['report', 'reruns/settings', { mode: 'report' }],
   ] as const)('a node is %s because of %s, and is rerun afterwards', (code, key, value) => {
     const site = balanced();

@@ -72,12 +72,6 @@ const connected = { connection: { state: 'pending', changedAtMs: 0 } } as const;
 describe('A stalled wait is reported with its start time and advice', () => {
   test.each<[string, Site, string, number]>([
     [
-      'its producer has an older relay, which was started again',
-      { futures: { [key]: {} }, db1: { ...connected, nodeRecord } },
-      `${key} was declared by db1, but nothing on that node has worked on it for 2 min`,
-      1,
-    ],
-    [
       'a run has ended without it',
       { futures: { [key]: {} }, db1: { runs: [ended] } },
       `${key} was declared by db1, but nothing on that node has worked on it for 60 s`,

@@ -30,12 +30,12 @@ describe('A node has one state', () => {
       { status: 'away', sinceMs: ago(3 * hour + 2 * minute) },
     ],
     [
-      'unknown with an older relay, with what it has done last',
+      'unknown if its connection is hidden, with what it has done last',
       { nodeRecord, runs: [changed] },
       { connection: { kind: 'unknown' }, status: 'changed', lastSeenMs: ago(5 * hour) },
     ],
     [
-      'away with an older relay, if a run tells it',
+      'away if its connection is hidden, and a run tells it',
       { nodeRecord, runs: [applying], heard: { kind: 'away', sinceMs: ago(minute) } },
       { status: 'away', sinceMs: ago(minute) },
     ],

@@ -53,7 +53,7 @@ const causes: Readonly<Record<Exclude<OrderProblem, 'private'>, string>> = {
   offline: 'the node was offline, or did not finish sending it',
   denied: deniedAdvice,
   gone: 'the node did not have it when the console asked',
-  too_old: "the node's relay or a server was too old to send it to a console",
+  too_old: "the node's relay was too old to send it to a console. Upgrade it",
   no_relay: 'the node has no relay. See its report in PuppetDB',
 };
 

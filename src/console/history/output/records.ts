@@ -11,7 +11,7 @@ export type RunProblem = 'disabled' | 'expired' | 'evicted' | 'private' | 'unrea
 
 /**
  * Why the console lacks an order's output, or its beginning. `pending`: not fetched yet. `gone`: the node no longer had it. `too_old`: the
- * version of the relay or of a server cannot send it.
+ * relay is too old to send it.
  */
 export type OrderProblem = 'pending' | 'offline' | 'denied' | 'gone' | 'too_old' | 'no_relay' | 'private';
 

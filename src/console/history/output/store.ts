@@ -1,5 +1,5 @@
 /**
- * Keeps what the nodes of finished runs have printed, in the history's LevelDB. Older consoles ignore these keys.
+ * Keeps what the nodes of finished runs have printed, in the history's LevelDB.
  *
  * A finished run is queued until its orders' results have been read from the servers. Further output is then fetched from the nodes.
  */
@@ -74,7 +74,7 @@ export class OutputStore {
     return this.#getNumber(totalSizeKey);
   }
 
-  /** Undefined if the run is in progress, or if an older console has archived it. */
+  /** Undefined if the run is in progress, or if it was archived without output. */
   async status(id: string): Promise<RunProblem | 'kept' | 'queued' | undefined> {
     // The order of the reads matters: if the run is dequeued between them, at least one of the keys is seen.
     const isQueued = (await this.#get(queuedKey(id))) !== undefined;

@@ -193,7 +193,7 @@ function itemRoute(section: string, segments: readonly string[], query: string):
     const atMs = Date.parse(parameterOf(query, 'at'));
     return { kind: 'incident', cluster: first, id: second, ...(Number.isFinite(atMs) && { atMs }) };
   }
-  // Older consoles had a second page for a run, under `history`.
+  // Saved links and sent notifications can name a run under `history`.
   if ((section === 'plans' || section === 'history') && hasTwoNames) {
     const step = parameterOf(query, 'step');
     return { kind: 'plan-run', plan: first, run: second, ...(step !== '' && { step }) };

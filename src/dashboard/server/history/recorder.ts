@@ -61,7 +61,7 @@ export const recordIncidents = async (options: RecorderOptions): Promise<void> =
   }
 };
 
-/** Older dashboards quote private output in their records. */
+/** Stored records can quote private output. */
 const privateOutputRemovals = (
   records: HistoryFacts['records'],
   privateIds: readonly string[],

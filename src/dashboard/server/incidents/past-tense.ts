@@ -1,4 +1,4 @@
-/** Words a finished incident as past. The history stores what was shown while the incident was active, also that of older dashboards. */
+/** Words a finished incident as past. The history stores what was shown while the incident was active, in the wording of that time. */
 import type { Occurrence } from '../history/records.ts';
 
 /** The verbs in the symptoms' headlines. Names and keys contain no spaces, so they are never changed. */

@@ -74,7 +74,7 @@ const waitingRecordsByRun = ({ records }: Facts['waits']): ReadonlyMap<string, S
   return byRun;
 };
 
-/** Older relays do not report their connection, so it is inferred from their awaits and pending futures. */
+/** Policies can hide a relay's connection, so it is also inferred from its awaits and pending futures. */
 const inferConnections = ({ awaits, states }: Facts['waits']): ReadonlyMap<string, ConnectionHint> => {
   const connectionHints = new Map<string, ConnectionHint>();
   for (const future of states.values()) {

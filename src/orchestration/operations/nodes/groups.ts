@@ -21,7 +21,7 @@ import { OrchestrationError } from '../errors.ts';
 import { knownNodes } from './known-nodes.ts';
 import { readGroups, selectAmong, selectFetchingData } from './selection.ts';
 
-/** The selector that is stored for an empty group, because older versions can't read a group without selectors. */
+/** The selector that is stored for an empty group, because a stored group needs at least one. */
 const noNodes = 'not *';
 
 const invalid = (message: string): Error => new OrchestrationError('invalid_request', message);

@@ -4,6 +4,7 @@ import {
   namedMax,
   nodeRecordKey,
   nodesIn,
+  oldRelaysProblem,
   ownScheduleText,
   nodeRecordsByName,
   unfitNodesProblem,
@@ -22,6 +23,12 @@ export const refuseUnfitNodes = (
   skip: readonly string[] = [],
 ): void => {
   const problem = unfitNodesProblem(steps, nodeRecordsByName(nodes), skip);
+  if (problem !== undefined) throw new OrchestrationError('unfit_nodes', problem);
+};
+
+/** For work that is prepared with its targets' help, before there is a plan to check. `known` has their records. */
+export const refuseOldRelays = (nodes: readonly string[], known: readonly KnownNode[]): void => {
+  const problem = oldRelaysProblem(nodes, nodeRecordsByName(known));
   if (problem !== undefined) throw new OrchestrationError('unfit_nodes', problem);
 };
 

@@ -54,7 +54,7 @@ const byNode = (runs: readonly NodeRun[]): ReadonlyMap<string, readonly NodeRun[
   return nodes;
 };
 
-/** Infers each node's connection status from its Puppet runs in progress, because older relays do not report that status. */
+/** Infers each node's connection status from its Puppet runs in progress, because policies can hide that status. */
 const connectionHints = (runs: readonly Future[]): ReadonlyMap<string, ConnectionHint> => {
   const hints = new Map<string, ConnectionHint>();
   for (const { key, state, producerGoneSinceMs: offlineSinceMs } of runs) {
@@ -95,7 +95,7 @@ export const nodeStates = async (
     ? await listAll(client, offlineTimeKey(pattern), { timeoutMs })
     : [];
   const countedAtMs = new Map(counts.map(({ key, changedAtMs }) => [nodeOf(key), changedAtMs]));
-  // An older relay's record expires after a week.
+  // A stored record can have a TTL.
   const unexpiredRecords = nodeRecords.filter(({ state }) => state === 'resolved');
   const recordByNode = new Map(unexpiredRecords.map((future) => [nodeOf(future.key), future]));
   const connectionByNode = new Map(connections.map((future) => [nodeOf(future.key), future]));

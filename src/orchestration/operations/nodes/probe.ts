@@ -27,7 +27,7 @@ interface ProbeContext {
 }
 
 const probeOf = ({ kind, result }: OrderState): Probe => {
-  if (kind === 'refused' && (result.refusal ?? 'not_allowed') === 'not_allowed') return { kind: 'declined' };
+  if (kind === 'refused' && result.refusal === 'not_allowed') return { kind: 'declined' };
   if (result !== undefined && isOk(result.outcome)) return { kind: 'executed' };
   return { kind: 'failed', cause: result?.cause ?? result?.outcome ?? 'it has no result' };
 };

@@ -41,7 +41,7 @@ export const startRerunWait = async (
     ...(consumers.length > 0 && { consumers: await selectAmong(context, consumers, known) }),
   };
   const timeoutMs = request.timeoutMs ?? defaultTimeoutMs({ work });
-  // The plan's own timeout ends the run if the leader is too old to start the step.
+  // The plan's own timeout ends the run even if the step never starts.
   const plan = {
     ...planOfWork(rerunWaitPlanName, work, [], { timeoutMs }),
     timeoutMs: timeoutMs + reconnectMs,

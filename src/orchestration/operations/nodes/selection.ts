@@ -51,7 +51,7 @@ const askPuppetDb = async (
     return nodes ?? problem ?? [];
   } catch (error) {
     if (!hasErrorCode(error, 'TIMED_OUT')) throw error;
-    return 'the PuppetDB query was not answered: futurestore puppetdb is not responding, or is too old';
+    return 'the PuppetDB query was not answered: futurestore puppetdb is not responding';
   } finally {
     for (const usedKey of [answerKey, key])
       await client.batch([deleteOperation(usedKey)], { timeoutMs }).catch(() => undefined);

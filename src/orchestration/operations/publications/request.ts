@@ -270,11 +270,11 @@ export const previewPublished = async (
   try {
     ({ preview } = await sendRequest(context, plan, { kind: 'preview', parameters }));
   } finally {
-    // A later check is exact for a preview, and works with every leader. It also explains why the parameters no longer fit.
+    // A later check is exact for a preview. It also explains why the parameters no longer fit.
     await checkNotReplaced(context, plan, publishedAtMs);
   }
   if (preview === undefined)
-    throw new OrchestrationError('unreadable', 'the answer has no preview: upgrade all servers');
+    throw new OrchestrationError('unreadable', 'the answer has no preview: check the server logs');
   if (noop !== true) await warnInPreview(context, plan, preview);
   return preview;
 };

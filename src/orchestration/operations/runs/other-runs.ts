@@ -1,7 +1,7 @@
 /**
  * Warns before a run of what other runs are doing, or have left, on its nodes. It reads only what the user may read.
  *
- * No warning promises a wait, because the leader may be too old to queue. The run's status shows the wait that the leader has stored.
+ * No warning promises a wait, because the leader decides that later. The run's status shows the wait that the leader has stored.
  */
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { FuturestoreError, type Future } from '../../../protocol/index.ts';

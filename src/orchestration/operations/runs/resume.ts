@@ -8,7 +8,7 @@ import {
   needsCaller,
   omittedAfterRestore,
   planRunKey,
-  readPlanResult,
+  readResultOfRun,
   resumableRun,
   resumedRun,
   resumeWarnings,
@@ -76,14 +76,14 @@ export const canRepeat = (
   includesValueSources(steps) &&
   unfitNodesProblem(steps, records, skip) === undefined;
 
-/** An older leader resumes a published plan from the stored result, which must therefore name the right nodes of each loop. */
+/** The leader resumes a published plan from the stored result, which must therefore name the right nodes of each loop. */
 const refuseOutdated = (run: string, { value, result }: FinishedRun, stored: Future | undefined): void => {
-  const read = readPlanResult(stored?.value ?? noBytes);
+  const read = readResultOfRun(value, stored?.value ?? noBytes);
   if (!read.ok || !value.plan.steps.some(isLoop)) return;
   if (!isDeepStrictEqual(resumedRun(value, run, read.value).resumes, resumedRun(value, run, result).resumes))
     throw new OrchestrationError(
       'unreadable',
-      `run ${run} advanced while it was being cancelled, and the leader has not recorded where it stood: upgrade all servers if some are older, then try again`,
+      `run ${run} advanced while it was being cancelled, and the leader has not recorded where it stood: try again, or check the nodes and start a new run`,
     );
 };
 

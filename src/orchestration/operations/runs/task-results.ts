@@ -40,7 +40,9 @@ const fetchResult = async (
     }
   } catch (error) {
     // Fetching `_sensitive` needs the node's certificate. If that is invalid, report it for this node only, and continue with the others.
-    if (kind === 'sensitive' && error instanceof FuturestoreError) return { valueProblem: error.message };
+    // The same goes for a relay that is too old.
+    if (error instanceof FuturestoreError && (kind === 'sensitive' || error.code === 'VERSION_NOT_SUPPORTED'))
+      return { valueProblem: error.message };
     throw error;
   } finally {
     cursor.close();

@@ -84,7 +84,7 @@ export const scheduleStatus = async (
 const overdueReason = (last: ScheduleStatus['last']): string =>
   last?.outcome === runningOutcome
     ? `it is waiting for run ${last.run} to finish`
-    : 'no server has started it: check the server logs, and that the leader is not an older version';
+    : 'no server has started it: check the server logs';
 
 /** Whether the plan is no longer published. False if the caller lacks permission to check. */
 const isWithdrawn = async (client: StoreClient, plan: string, timeoutMs: number): Promise<boolean> => {

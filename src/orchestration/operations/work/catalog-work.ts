@@ -8,6 +8,7 @@ import { FuturestoreError } from '../../../protocol/index.ts';
 import { nodeNamesText } from '../../plans/index.ts';
 import type { CatalogKey, Work } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
+import { refuseOldRelays } from '../nodes/known-nodes.ts';
 import type { Targets } from '../nodes/targets.ts';
 import { encryptFor, packageOf, storePackage } from './packages.ts';
 import { signForNodes } from './signed-work.ts';
@@ -37,7 +38,8 @@ export const catalogWork = async (
   targets: Targets,
   signer: Signer,
 ): Promise<CatalogWork> => {
-  const { nodes } = targets;
+  const { nodes, known } = targets;
+  refuseOldRelays(nodes, known);
   const signedWork = async (
     kind: 'catalog' | 'encrypted_catalog',
     contents: readonly string[],
@@ -53,7 +55,7 @@ export const catalogWork = async (
   const keys = catalogKeysOf(targets);
   const nodesWithoutKey = new Set(nodes.filter((node) => !keys.has(node)));
   if (nodesWithoutKey.size > 0) {
-    const exposedBecause = `${nodeNamesText(nodesWithoutKey)} cannot decrypt catalogs: the relay is too old, or lacks permission to get shared/futurestore/**`;
+    const exposedBecause = `${nodeNamesText(nodesWithoutKey)} cannot decrypt catalogs: the relay lacks permission to get shared/futurestore/**`;
     return { work: await signedWork('catalog', catalogs), exposedBecause };
   }
   const packages = await Promise.all(

@@ -32,7 +32,7 @@ const certificateErrorCodes: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Encrypts the content for the nodes' certificates. If those cannot be used, for example with an older relay, it warns and falls back to
+ * Encrypts the content for the nodes' certificates. If those cannot be used, for example through a relay, it warns and falls back to
  * `keys`: the public keys from the node records, by node.
  */
 export const encryptFor = async (

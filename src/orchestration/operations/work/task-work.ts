@@ -11,6 +11,7 @@ import type {
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
+import { refuseOldRelays } from '../nodes/known-nodes.ts';
 import type { Targets } from '../nodes/targets.ts';
 import { nodesAccepting, fetchTaskFromNodes } from './asked-tasks.ts';
 import { sendPayload } from './sent-work.ts';
@@ -59,6 +60,7 @@ const findTask = async (
       'invalid_request',
       isProblem(localTask) ? `${localTask}; ${nodeProblem}` : nodeProblem,
     );
+  refuseOldRelays(targets.nodes, targets.known);
   const description = await fetchTaskFromNodes(context, name, targets);
   if (isProblem(description)) throw lookupError(description);
   // The local modules may define Puppet type aliases that the node's description lacks.

@@ -160,14 +160,13 @@ function* decideCancel(
 function* decideRun(context: JobContext, submission: Authenticated<RunRequest>): Coroutine<RequestDecision> {
   const { parsedKey, actor, request, atMs } = submission;
   const { plan } = parsedKey;
-  // A CI job can demand that the person who triggered it counts as a requester, so that approval rules can exclude them. Older servers
-  // do not record that person with the request.
+  // A CI job can demand that the person who triggered it counts as a requester, so that approval rules can exclude them.
   const needsCiPerson = request.kind !== 'preview' && request.countsActor === true;
   const ciActor = ciActorOf(decodeAuthor(actor));
   if (needsCiPerson && ciActor?.person === undefined)
     return refused(
       'invalid_request',
-      "the job's actor was not recorded with its request: upgrade all servers",
+      "the job's actor was not recorded with its request: send the request through the console",
     );
 
   const publication = yield* context.store.get(publicationKey(plan));

@@ -146,7 +146,7 @@ export class RunIndex {
   *measureStoredRuns(store: StoreClient, upToRevision: number): Coroutine<ReadonlySet<string>> {
     const runIdByOpenOrder = new Map<string, string>();
     const runsWithCatalogs = new Set<string>();
-    /** By run id: whether the result is marked as provisional. Older commands do not mark it. */
+    /** By run id: whether the result is marked as provisional. Not every stored cancellation has the mark. */
     const unrecordedRuns = new Map<string, boolean>();
     const visit = (future: Future): void => {
       const parsedKey = parsePlanOrOrderKey(future.key);

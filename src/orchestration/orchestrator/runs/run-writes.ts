@@ -108,7 +108,7 @@ const orderWrites = (
   for (const { key, order, windowEndMs, turn, hasCheck } of orders) {
     const value = encoded.get(order) ?? writeOrder(order);
     encoded.set(order, value);
-    // These values go into the content type, because older relays refuse unknown fields.
+    // These values go into the content type, because the stored order has no fields for them.
     const contentType = orderContentType(windowEndMs, callerKey, hasCheck);
     const operation = resolveTo(key, value, { contentType, preconditions: { ifAbsent: true } });
     if (turn === undefined) {

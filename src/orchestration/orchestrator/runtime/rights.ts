@@ -2,7 +2,7 @@
  * What a run may do: what the current policies allow the identity that started it.
  *
  * A future records its writer in two ways: `producer` is just 'realm:name', and `author` is JSON that also has the token claims or
- * certificate extensions on which policies can depend. Older servers recorded no author.
+ * certificate extensions on which policies can depend. A stored future can lack the author.
  */
 import { isLoop, orderKey, type RunFacts, type Step } from '../../plans/index.ts';
 import { denied, writeRefusal, type Failure, type Future, type Operation } from '../../../protocol/index.ts';
@@ -46,7 +46,7 @@ export interface Rights {
 }
 
 const unknownClaimsHint =
-  ". An older server accepted this run or schedule without recording its author's claims or certificate extensions, or a claim does not have the form that the realm's vars expect, so all deny rules that depend on them apply and such allow rules do not: upgrade all servers, then start the run or add the schedule again";
+  ". This run or schedule was stored without its author's claims or certificate extensions, or a claim does not have the form that the realm's vars expect, so all deny rules that depend on them apply and such allow rules do not: start the run or add the schedule again";
 
 const nameOf = ({ realm, name }: Principal): string => `${realm}:${name}`;
 

@@ -7,7 +7,13 @@
 import { noBytes } from '../../../lib/values/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { parsePlanKey, planRunKey, resultKeyOfRun } from '../../../protocol/keys/index.ts';
-import { isUnmodifiedSinceFinish, readPlanResult, readPlanRun, resumedRun } from '../../plans/index.ts';
+import {
+  isUnmodifiedSinceFinish,
+  readPlanResult,
+  readPlanRun,
+  readResultOfRun,
+  resumedRun,
+} from '../../plans/index.ts';
 import type { PlanRun, ScheduledRun } from '../../plans/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { StoreClient } from '../runtime/store-client.ts';
@@ -44,10 +50,10 @@ export function* progressToResume(
   if (record === undefined) return undefined;
   const hasScheduleChanged = schedule.revision > record.revision;
   if (hasScheduleChanged || !isUnmodifiedSinceFinish(record, previous.result)) return undefined;
-  const result = readPlanResult(previous.result?.value ?? noBytes);
-  if (!result.ok || result.value.isUnfinished !== true) return undefined;
   const run = readPlanRun(record.value ?? noBytes);
   if (!run.ok) return undefined;
+  const result = readResultOfRun(run.value, previous.result?.value ?? noBytes);
+  if (!result.ok || result.value.isUnfinished !== true) return undefined;
   const progressAtStart = run.value.resumes;
   const progressAtEnd = resumedRun(run.value, id, result.value).resumes;
   // Resume only if the run has made progress. Otherwise the schedule would forever retry one dead node, or an approval that nobody gives,

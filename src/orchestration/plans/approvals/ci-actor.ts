@@ -2,8 +2,7 @@
  * The actor of a CI job: the account that triggered it. The console states it in the job's token, and the servers copy it into the job's
  * runs, so that this person cannot approve them.
  *
- * It is stored in `PlanRun.requesters`, the principals that approval rules treat as having requested the run. Older servers and clients
- * would refuse a run with a new field, but already enforce that list.
+ * It is stored in `PlanRun.requesters`, the principals that approval rules treat as having requested the run.
  */
 import { consoleRealm, type Author } from '../../../protocol/scopes/index.ts';
 import type { PlanRun } from '../plan.ts';

@@ -88,9 +88,7 @@ export const withNextAnswer = (
 
   const author = future.author === undefined ? undefined : decodeAuthor(future.author);
   if (author === undefined || `${author.realm}:${author.name}` !== by)
-    return ignore(
-      'an older server accepted it without recording its author: upgrade all servers, and answer again',
-    );
+    return ignore('it was stored without its author: answer again');
   const answer = readAnswer(future);
   if (answer?.question !== question.id) return ignore('it is not an answer to the current question');
   const ineligibility = ineligibilityOf(author, eligibility);

@@ -7,7 +7,6 @@
  */
 import { isLoop, withIterations } from '../loops.ts';
 import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
-import { halfWayTargetsIn } from './earlier-results.ts';
 import { rolloutsOf } from './rollouts.ts';
 import { canTakeOver, impliedAnswer, isRecoveryStep } from './rules.ts';
 
@@ -31,14 +30,13 @@ interface LoopEnd {
 export const loopEnds = (run: PlanRun, result: PlanResult): readonly LoopEnd[] => {
   const results = resultsByName(result);
   const loops = withIterations(run.plan.steps).filter(({ step }) => isLoop(step));
-  return loops.map((outline) => {
-    const { step: loop, iterations } = outline;
+  return loops.map(({ step: loop, iterations }) => {
     const own = results.get(loop.name);
     const [doneNow, doneBefore] = [new Set(own?.done), new Set(inheritedDone(run, loop.name))];
     const finished = iterations
       .filter(({ node }) => doneNow.has(node) && !doneBefore.has(node))
       .filter(({ steps }) => steps.some(({ name }) => (results.get(name)?.done.length ?? 0) > 0));
-    const { interrupted = [], failed = [] } = own ? halfWayTargetsIn(outline, own, result, results) : {};
+    const { interrupted = [], failed = [] } = own ?? {};
     return {
       loop,
       finished: new Set(finished.map(({ node }) => node)),
@@ -79,14 +77,13 @@ const limitedStepEnds = (run: PlanRun, result: PlanResult): readonly LimitedStep
   return steps.map((step) => {
     const own = results.get(step.name);
     if (own === undefined) return { step, begun: [], unfinished: step.targets };
-    const { outcome, done, leftOut, recompare = [], ruledOut = [] } = own;
+    const { outcome, done, leftOut, recompare = [], ruledOut = [], interrupted = [], failed = [] } = own;
     // A step that the run has excluded lists no target.
     if (outcome === 'skipped' && done.length + Object.keys(leftOut).length === 0)
       return { step, begun: [], unfinished: [] };
     const succeeded = new Set(done);
     const unfinished = step.targets.filter((node) => !succeeded.has(node));
     const withoutOrder = new Set([...inheritedDone(run, step.name), ...recompare, ...ruledOut]);
-    const { interrupted, failed } = halfWayTargetsIn({ step, iterations: [] }, own, result, results);
     const begun = [...done.filter((node) => !withoutOrder.has(node)), ...failed, ...interrupted];
     return { step, begun, unfinished };
   });

@@ -8,16 +8,10 @@
  */
 import { isResultOfLoop } from '../loops.ts';
 import type { Comparison, PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
-import { impliesOrder } from './earlier-results.ts';
 import { workedTargets } from './recompare.ts';
 import { impliedAnswer } from './rules.ts';
 
 type NodesByStep = Resumes['done'];
-
-const unsuccessfulOrderedTargets = ({ leftOut }: StepResult, result: PlanResult): readonly string[] =>
-  Object.entries(leftOut)
-    .filter(([, { outcome }]) => impliesOrder(outcome, result))
-    .map(([node]) => node);
 
 const allOf = (answers: readonly (boolean | undefined)[]): boolean | undefined => {
   if (answers.includes(false)) return false;
@@ -64,8 +58,7 @@ export const keptAnswers = (
     const ruledOutBefore = doneByStep.has(name) ? [] : (doneBefore.get(name) ?? []);
     const stillRuledOut = [...ruledOut, ...ruledOutBefore].filter((node) => !startsOver(step, node));
     const finished = new Set([...(doneByStep.get(name) ?? []), ...stillRuledOut]);
-    // Older servers do not record `due` in a result.
-    const due = new Set([...wasDue, ...(own.due ?? unsuccessfulOrderedTargets(own, result))]);
+    const due = new Set([...wasDue, ...(own.due ?? [])]);
     for (const node of [...own.done, ...finished]) due.delete(node);
     // A rollback has left the node half-way, so the loop that had updated it must take it again.
     if (isResultOfLoop(own))

@@ -7,7 +7,7 @@ import { withoutColours } from '../../../lib/text/index.ts';
 import { noBytes } from '../../../lib/values/index.ts';
 import { orchestratorName } from '../../../protocol/events/index.ts';
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
-import { interruptsRelay, withdrawnResult, type Order, type OrderResult } from '../orders/order.ts';
+import { interruptsRelay, type Order, type OrderResult } from '../orders/order.ts';
 import { readOrderResult } from '../records/orders.ts';
 import * as words from './words.ts';
 
@@ -57,29 +57,19 @@ export const mayBegin = (state: OrderState): boolean =>
 export const orderStatusOf = (state: OrderState): OrderResult['outcome'] | 'ordered' | 'working' =>
   state.result?.outcome ?? (state.kind === 'offered' ? 'ordered' : 'working');
 
-/** For relays before 0.3.0, whose results have no `refusal`. With other words, the order has simply failed. */
-const refusalWords =
-  /does not accept \w+ orders|it is not listed in orders\.\w+|has no "orders" section|refused the \w+: .* is outside orders\.directories|refused to pass input|only with an operator's signature/;
-
-/** A program that ran can print anything, and its output may be quoted in the cause. */
-const isRefusal = ({ outcome, cause = '', refusal, output, runs }: OrderResult): boolean =>
-  outcome === 'failed' &&
-  (refusal !== undefined || (output === undefined && runs.length === 0 && refusalWords.test(cause)));
-
 /** The state of an order that has this result. `producer` is that of the result's future. */
 export const finishedOrderState = (
   result: OrderResult,
   endedAtMs: number,
   producer?: string,
 ): FinishedOrderState => {
-  const { outcome, cause, wasLost } = result;
-  if (outcome === withdrawnResult.outcome && cause === withdrawnResult.cause)
-    return { kind: 'withdrawn', result, endedAtMs };
+  const { outcome, refusal, isWithdrawn, wasLost } = result;
+  if (isWithdrawn === true) return { kind: 'withdrawn', result, endedAtMs };
   // A node becomes the producer with its claim. The orchestrator is the producer only if there was none, or if it overwrote the result
   // of a lost node.
   if (producer === orchestratorName && wasLost !== true) return { kind: 'missed', result, endedAtMs };
   if (outcome === 'lost') return { kind: 'lost', mayStillRun: false, result, endedAtMs };
-  return { kind: isRefusal(result) ? 'refused' : 'ended', result, endedAtMs };
+  return { kind: outcome === 'failed' && refusal !== undefined ? 'refused' : 'ended', result, endedAtMs };
 };
 
 /** Whether the result was rejected because its node's session expired. Needs no value, unlike `orderStateOf`. */
@@ -96,7 +86,7 @@ const resultIn = ({ state, value = noBytes, rejection }: Future): OrderResult =>
   if (state === 'resolved') {
     const read = readOrderResult(value);
     if (!read.ok) return resultWith('failed', words.unreadable('result', read.problem));
-    // A task's error, Puppet's messages and the causes of older relays can have colours.
+    // A task's error and Puppet's messages can have colours.
     const { cause } = read.value;
     return cause === undefined ? read.value : { ...read.value, cause: withoutColours(cause) };
   }
@@ -108,7 +98,7 @@ const resultIn = ({ state, value = noBytes, rejection }: Future): OrderResult =>
 export const orderStateOf = (result: Future | undefined, order?: Order): OrderState => {
   if (result === undefined) return { kind: 'offered' };
   const { state, changedAtMs, deadlineAtMs, producer } = result;
-  // The start is marked with a deadline that never comes, because older servers and policies allow no other change to a pending result.
+  // The start is marked with a deadline that never comes, because policies allow no other change to a pending result.
   if (state === 'pending')
     return { kind: deadlineAtMs === undefined ? 'claimed' : 'started', begunAtMs: changedAtMs };
   if (!isResultOfLostNode(result)) return finishedOrderState(resultIn(result), changedAtMs, producer);

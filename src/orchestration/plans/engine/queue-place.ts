@@ -2,8 +2,8 @@
  * A run's place in the queue (`queue.ts`). A run that has neither waited nor stood aside has no record.
  *
  * It is stored under the question key of the run's first loop or limited step, or else of its first step with targets: only the servers can
- * write there, and older ones delete it with its run.
- * A leader without the queue stores only `waitsForRun` there, while it holds back the run's loops and limited steps.
+ * write there, and it is deleted with its run. In the first format it has only `waitsForRun`, which holds back the run's loops and limited
+ * steps.
  */
 import { orchestratorName } from '../../../protocol/events/index.ts';
 import { resolveTo, type Future, type Operation } from '../../../protocol/index.ts';

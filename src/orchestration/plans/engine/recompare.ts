@@ -6,7 +6,7 @@
  *
  * A target that now does the work also repeats the dependent steps that it had passed, such as one that enables it again.
  */
-import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import type { PlanResult, PlanRun, Resumes, StepResult } from '../plan.ts';
 import { dependenciesOf } from './rules.ts';
 
 type NodesByStep = NonNullable<Resumes['recompare']>;
@@ -55,27 +55,6 @@ export const outdatedTargets = (
   return outdated;
 };
 
-/** Older servers do not record `recompare` in a result. To them, a target with a false comparison is just unchanged. */
-const inferredTargets = (
-  run: PlanRun,
-  result: PlanResult,
-  step: Step,
-  own: StepResult,
-): readonly string[] => {
-  const { steps } = run.plan;
-  const inherited = new Set(new Map(Object.entries(run.resumes?.done ?? {})).get(step.name));
-  const idle = (own.unchanged ?? []).filter((node) => !inherited.has(node));
-  const sources = steps.filter(({ name }) => step.only?.some((comparison) => comparison.step === name));
-  if (sources.some(({ repeatOnResume }) => repeatOnResume)) return idle;
-  const isSource = ({ name }: StepResult): boolean => sources.some((source) => source.name === name);
-  const laterSteps = result.steps.slice(result.steps.findIndex(isSource)).filter((one) => !isSource(one));
-  const worked = new Set(laterSteps.flatMap((later) => [...workedTargets(later)]));
-  const isSharedValueStale = sources.some(
-    ({ targets }) => targets.length === 1 && worked.has(targets[0] ?? ''),
-  );
-  return isSharedValueStale ? [] : idle.filter((node) => !worked.has(node));
-};
-
 /** By step, the targets that the run which resumes this one compares again. */
 export const recompareAfter = (run: PlanRun, result: PlanResult): NodesByStep => {
   const inherited = new Map(Object.entries(run.resumes?.recompare ?? {}));
@@ -86,7 +65,7 @@ export const recompareAfter = (run: PlanRun, result: PlanResult): NodesByStep =>
     if (step.only === undefined || own === undefined) continue;
     const decided = new Set([...own.done, ...(own.due ?? [])]);
     const notReached = (inherited.get(step.name) ?? []).filter((node) => !decided.has(node));
-    const nodes = [...notReached, ...(own.recompare ?? inferredTargets(run, result, step, own))];
+    const nodes = [...notReached, ...(own.recompare ?? [])];
     if (nodes.length > 0) byStep.set(step.name, nodes);
   }
   return Object.fromEntries(byStep);

@@ -1,10 +1,9 @@
 /** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
 import { shortened } from '../../../lib/values/index.ts';
-import { limits } from '../../../protocol/index.ts';
 import { isLoop, parseStepName } from '../loops.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, Step, StepResult } from '../plan.ts';
-import { storedResultBytes } from '../records/plans.ts';
+import { isResultTooLong } from '../records/plans.ts';
 import { halfWayStop, unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { finalAnswers } from './final-answers.ts';
@@ -20,7 +19,16 @@ type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
 export const cancelledResult = (facts: RunFacts, cause: string): PlanResult =>
   interruptedResult(runStateOf(facts), 'cancelled', cause);
 
-/** The result of a run that a restore cancels (`restored.ts`). Nothing advances meanwhile, so it is already the final record. */
+/**
+ * The result of a run that a restore cancels. Nothing advances meanwhile, so it is already the final record. But the original cluster went
+ * on with the run:
+ *
+ *     the snapshot is saved      db1 is out of service, and is being migrated
+ *     the run continues          db1 is put back in service
+ *     the cluster is restored    it still says that db1 is out of service
+ *
+ * So its steps only show where the run stood. A resumed run takes none of them for done.
+ */
 export const restoredResult = (facts: RunFacts, atMs: number): PlanResult => ({
   ...cancelledResult(facts, 'cancelled by a restore: the nodes may have done more than is shown'),
   cancelledAtMs: atMs,
@@ -166,27 +174,14 @@ const withCause = (outcome: OutcomeWithCause['outcome'], cause: string | undefin
   ...(cause !== undefined && { cause }),
 });
 
-/** Leaves space for the key and the rest of the write. */
-const bytesMax = limits.valueBytesMax - 16 * 1024;
-
-const isTooLong = (result: PlanResult): boolean => storedResultBytes(result) > bytesMax;
-
 /** With ten thousand targets, the result can exceed the value limit. Shortens the causes until it fits. */
 const shrinkToFit = (result: PlanResult): PlanResult => {
-  if (!isTooLong(result)) return result;
+  if (!isResultTooLong(result)) return result;
   for (const length of [100, 30]) {
     const shorter = { ...result, steps: result.steps.map((step) => withShortCauses(step, length)) };
-    if (!isTooLong(shorter)) return shorter;
+    if (!isResultTooLong(shorter)) return shorter;
   }
-  const steps = result.steps.map(withoutFailedTargets);
-  if (!isTooLong({ ...result, steps })) return { ...result, steps };
-  // Keep only what a resumed run needs. That is never larger than the plan, so it fits. All unfinished targets then count as half-way.
-  return { ...result, steps: steps.map(withoutFailedList) };
-};
-
-const withoutFailedList = (step: StepResult): StepResult => {
-  const { failed: _, ...rest } = step;
-  return rest;
+  return { ...result, steps: result.steps.map(withoutFailedTargets) };
 };
 
 const withShortCauses = (step: StepResult, length: number): StepResult => ({

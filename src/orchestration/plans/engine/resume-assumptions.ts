@@ -6,7 +6,6 @@ import { isLoop, parseStepName, withIterations } from '../loops.ts';
 import { nodeNamesText } from '../nodes/node-names.ts';
 import type { PlanResult, PlanRun, Step } from '../plan.ts';
 import { settledTargets } from './recompare.ts';
-import { wasCancelledByRestore } from './restored.ts';
 import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 
 interface Continuation {
@@ -108,7 +107,7 @@ const startsOverAfterRestore =
 
 /** What a user must know before `run` starts, which `resumedRun` has made from `result`. */
 export const resumeWarnings = (run: PlanRun, result: PlanResult): readonly string[] => [
-  ...(wasCancelledByRestore(result) ? [startsOverAfterRestore] : []),
+  ...(result.isRestored === true ? [startsOverAfterRestore] : []),
   ...halfWayWarnings(run),
 ];
 

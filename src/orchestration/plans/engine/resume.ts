@@ -15,7 +15,6 @@ import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts'
 import { halfWayAfter } from './half-way.ts';
 import { keptAnswers, type Progress } from './kept-answers.ts';
 import { outdatedTargets, recompareAfter } from './recompare.ts';
-import { wasCancelledByRestore } from './restored.ts';
 import { doneInsideLoops, undoneNodes } from './resume-loops.ts';
 import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 
@@ -28,9 +27,8 @@ export const resumedRun = (run: PlanRun, id: string, result: PlanResult, started
   const changed = changedSteps(run, result);
   const halfWay = halfWayAfter(run, result);
   // After a restore, neither finished work nor the answers of comparisons need still apply.
-  const { done, due, recompare } = wasCancelledByRestore(result)
-    ? { done: {}, due: {}, recompare: {} }
-    : progressAfter(run, result, halfWay);
+  const { done, due, recompare } =
+    result.isRestored === true ? { done: {}, due: {}, recompare: {} } : progressAfter(run, result, halfWay);
   const resumes: Resumes = {
     run: id,
     done,

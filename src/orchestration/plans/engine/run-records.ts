@@ -19,7 +19,7 @@ import { approvalRuleOf } from '../approvals/rule.ts';
 import { approvalBy } from '../approvals/tally.ts';
 import { callerKeyOf } from '../orders/caller-key.ts';
 import type { Plan, PlanResult, PlanRun, Step } from '../plan.ts';
-import { readPlanResult, readPlanRun } from '../records/plans.ts';
+import { readPlanRun, readResultOfRun } from '../records/plans.ts';
 import { scheduleIdIn } from '../runs/run-start.ts';
 import type { Approval, QueuePlace, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';
@@ -160,7 +160,7 @@ export class RunRecords {
     if (run === undefined || identity === undefined) return undefined;
     // The caller key identifies the client that started the run. It is stored as a parameter of the content type.
     const callerKey = callerKeyOf(run.contentType);
-    this.#parsedResult ??= readResult(result);
+    this.#parsedResult ??= readResult(identity.run, result);
     return {
       ...(callerKey !== undefined && { callerKey }),
       ...identity,
@@ -277,7 +277,7 @@ const planWithFirstRun = (all: Iterable<PlanFutures>): PlanFutures | undefined =
 };
 
 /** Reads the run's result. A rejected result future counts as a cancellation or a timeout. */
-const readResult = (future: Future | undefined): RunEnd => {
+const readResult = (run: PlanRun, future: Future | undefined): RunEnd => {
   if (future === undefined || future.state === 'pending') return {};
   const { state, value = noBytes, rejection, changedAtMs: endedAtMs } = future;
   const end = (outcome: PlanResult['outcome'], cause: string): RunEnd => ({
@@ -285,7 +285,7 @@ const readResult = (future: Future | undefined): RunEnd => {
     endedAtMs,
   });
   if (state === 'resolved') {
-    const parsed = readPlanResult(value);
+    const parsed = readResultOfRun(run, value);
     return parsed.ok
       ? { result: parsed.value, endedAtMs: parsed.value.cancelledAtMs ?? endedAtMs }
       : end('cancelled', words.unreadable('result', parsed.problem));

@@ -77,7 +77,7 @@ interface StepFailures {
   readonly targets: number;
 }
 
-/** How current and older relays start the cause when a program exits with an error. */
+/** How the cause starts when a program exits with an error. Stored results have both forms. */
 const exitStatusPrefix = /^(?:exited with code|it ended with exit code) (\d+)(?:: |$)/;
 
 /** 'web1', '3 of 5 nodes', or '3 of 5 nodes, for example web1' if the nodes failed for different reasons. */

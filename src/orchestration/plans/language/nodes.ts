@@ -155,7 +155,7 @@ class SelectorEvaluator {
     this.#selectorData = selectorData;
   }
 
-  /** Warns if nodes may be missing, for example because their relays are too old to report facts. */
+  /** Warns if nodes may be missing, for example because their records have no facts. */
   get warning(): string | undefined {
     if (this.#omissionWarning !== undefined) return this.#omissionWarning;
     const withoutFacts = this.#nodes.filter(

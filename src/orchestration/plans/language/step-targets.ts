@@ -1,8 +1,8 @@
 /** Reads the `targets` of a step in a plan file, and checks that those nodes would accept the step's work. */
 import { namesText } from '../../../lib/values/index.ts';
-import { type NodeRecords } from '../nodes/node-record.ts';
+import { hasOldRelay, type NodeRecords } from '../nodes/node-record.ts';
 import { nodeRecordsByName } from '../nodes/unfit-nodes.ts';
-import { type Work } from '../orders/work.ts';
+import type { Work } from '../orders/work.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { Interpolated } from './parts.ts';
 import type { YamlPart } from './parts.ts';
@@ -72,7 +72,7 @@ const nodesText = (names: readonly string[]): string =>
 /** A loop has thousands of steps. */
 const recordsCache = new WeakMap<readonly KnownNode[], NodeRecords>();
 
-/** Reports the targets whose profile does not accept the work. A node without a record is not checked. */
+/** Reports the targets whose profile does not accept the work. A node without a record, or with an old relay, is left to `unfitNodesProblem`. */
 export const reportUnfitTargets = (
   step: YamlPart,
   works: readonly Work[],
@@ -82,7 +82,10 @@ export const reportUnfitTargets = (
   const nodeRecords = recordsCache.get(nodes) ?? nodeRecordsByName(nodes);
   recordsCache.set(nodes, nodeRecords);
   for (const kind of new Set(works.map((work) => work.kind))) {
-    const refusingNodes = targets.filter((name) => nodeRecords.get(name)?.takes.includes(kind) === false);
+    const refusingNodes = targets.filter((name) => {
+      const record = nodeRecords.get(name);
+      return record?.takes.includes(kind) === false && !hasOldRelay(record);
+    });
     if (refusingNodes.length === 0) continue;
     step.reportUnfitNode(
       `${nodesText(refusingNodes)} would refuse this step: add ${kind} to orders.take in the relay's profile`,

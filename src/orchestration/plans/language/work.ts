@@ -150,7 +150,7 @@ const readTaskParameters = (
   let areAllValid = true;
   for (const [parameter, field] of parameters?.fields() ?? []) {
     const value = field.parameterValue();
-    // Omit unset parameters of the built-in patch task: its older versions refuse unknown parameters, even without a value.
+    // Omit unset parameters of the built-in patch task: a relay compiles a signed plan itself, and must get the same work.
     if (taskName === patchTask && value === null) continue;
     if (value === undefined) areAllValid = false;
     else entries.push([parameter, value]);

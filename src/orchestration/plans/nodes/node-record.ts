@@ -6,21 +6,21 @@ export interface NodeRecord {
   readonly version: string;
   /** The order kinds that the relay's profile accepts. */
   readonly takes: readonly WorkKind[];
-  /** Those of `takes` that the relay refuses, because it runs in its sandbox. Absent: none, or the relay is older. */
+  /** Those of `takes` that the relay refuses, because it runs in its sandbox. */
   readonly sandboxed?: readonly string[];
-  /** The order kinds and features that the relay's version supports. Absent if it predates commands, scripts and tasks. */
+  /** The order kinds and features that the relay's version supports. Only 0.5 reads it. */
   readonly knows?: readonly string[];
   /** The order kinds that need an operator's signature. Catalogs and updates always do. */
   readonly signed?: readonly string[];
-  /** It runs its own version of the patch task, whichever version an order names. Absent: the relay is older, or accepts no tasks. */
+  /** It runs its own version of the patch task, whichever version an order names. Only 0.5 reads it. */
   readonly runsOwnPatch?: true;
-  /** Puppet was installed when the relay started. Absent: it was not, the relay is older, or it accepts no scripts. */
+  /** Puppet was installed when the relay started. Absent: it was not, or the relay accepts no scripts. */
   readonly hasPuppet?: true;
   /** Where the classes for `apply` come from. Default: the node itself. */
   readonly classes?: ClassSource;
   /** The policy variables of the node's identity, such as `role`. */
   readonly variables: Readonly<Record<string, string>>;
-  /** The facts that the relay's profile lists, such as `os.family`. Absent if the relay is older, or publishes none. */
+  /** The facts that the relay's profile lists, such as `os.family`. Absent if it publishes none. */
   readonly facts?: Readonly<Record<string, string>>;
   /** Facts that the profile names, and that the node is known not to have. */
   readonly lacks?: readonly string[];
@@ -28,12 +28,9 @@ export interface NodeRecord {
   readonly structured?: readonly string[];
   /** Changes with each start of the relay. */
   readonly start: string;
-  /** How long the servers keep the session of the relay without a connection. Absent: the relay is older. */
+  /** How long the servers keep the session of the relay without a connection. Not every stored record has it. */
   readonly sessionGraceMs?: number;
-  /**
-   * The public key (JWK) for encrypting packages to this node. Absent if the relay is older, accepts no catalogs, or may not fetch
-   * packages.
-   */
+  /** The public key (JWK) for encrypting packages to this node. Absent if the relay accepts no catalogs, or may not fetch packages. */
   readonly catalogKey?: CatalogKey;
   /** Only for a node without a relay. Its Puppet agent runs on its own schedule, and the outcomes come from PuppetDB. */
   readonly ownSchedule?: OwnSchedule;
@@ -46,12 +43,25 @@ export const defaultFacts = ['os.family', 'os.name', 'os.release.major'] as cons
 export const hasOldRelay = (record: NodeRecord | undefined): boolean =>
   record !== undefined && record.ownSchedule === undefined && /^0\.[0-4]\./.test(record.version);
 
-/** Servers and commands of 0.5 give a relay no work that is missing from this list. */
-export const relayAbilities = [
+/** `relay` is a phrase such as 'the relay on web1'. */
+export const oldRelayText = (relay: string): string =>
+  `${relay} runs a release before 0.5, which cannot work beside this one: upgrade it with its package or with futurestore update`;
+
+/** The value of `NodeRecord.knows`. Servers and commands of 0.5 give a relay no work that is missing from it. */
+export const relayAbilities: readonly string[] = [
   ...workKinds,
-  ...'run_as,env_vars,parallel,streams,mode,owner,lockstep,for_each,always,concurrency in percent,signed_plans,reruns'.split(
-    ',',
-  ),
+  'run_as',
+  'env_vars',
+  'parallel',
+  'streams',
+  'mode',
+  'owner',
+  'lockstep',
+  'for_each',
+  'always',
+  'concurrency in percent',
+  'signed_plans',
+  'reruns',
 ];
 
 /** Why a relay in its sandbox refuses these kinds of orders, and the remedy. */

@@ -6,10 +6,16 @@
  */
 import type { KnownNode } from '../language/nodes.ts';
 import { nodeNamesText } from './node-names.ts';
-import { hasOldRelay, sandboxProblem, type NodeRecord, type NodeRecords } from './node-record.ts';
+import {
+  hasOldRelay,
+  oldRelayText,
+  sandboxProblem,
+  type NodeRecord,
+  type NodeRecords,
+} from './node-record.ts';
 import type { Step } from '../plan.ts';
 import { hasOwnSignature, kindText, signingAdvice, worksOf } from '../published/signed-plan.ts';
-import { type WorkKind } from '../orders/work.ts';
+import type { WorkKind } from '../orders/work.ts';
 
 export const nodeRecordsByName = (nodes: readonly KnownNode[]): NodeRecords =>
   new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
@@ -33,6 +39,7 @@ export const unfitNodesProblem = (
   records: NodeRecords,
   skip: readonly string[] = [],
 ): string | undefined =>
+  oldRelaysProblem(targetsOfNewWork(steps), records) ??
   unsignedProblem(steps, records) ??
   kindsProblem(steps, records) ??
   sandboxedProblem(without(steps, new Set(skip)), records);
@@ -46,15 +53,23 @@ const nodesWhere = (
   matches: (record: NodeRecord | undefined) => boolean,
 ): ReadonlySet<string> => new Set([...nodes].filter((node) => matches(records.get(node))));
 
+/** An `update` is how an old relay is upgraded. */
+const targetsOfNewWork = (steps: readonly Step[]): readonly string[] =>
+  [...neededKinds(steps)].flatMap(([kind, targets]) => (kind === 'update' ? [] : [...targets]));
+
+/** A node that is switched off for good keeps its old record, so the advice covers that too. */
+export const oldRelaysProblem = (nodes: Iterable<string>, records: NodeRecords): string | undefined => {
+  const outdated = nodesWhere(nodes, records, hasOldRelay);
+  if (outdated.size === 0) return undefined;
+  return `${oldRelayText(`the relay on ${nodeNamesText(outdated)}`)}, or run futurestore nodes --forget if the node is gone`;
+};
+
 /** Finds targets that do not accept a kind of work, and reports the most specific reason. */
 const kindsProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
   for (const [kind, targets] of neededKinds(steps)) {
     const unknown = nodesWhere(targets, records, (record) => record === undefined);
     if (unknown.size > 0)
       return `no relay that accepts orders is known on ${nodeNamesText(unknown)}: check that you have permission to see the node, and that it runs a relay with "orders: { take: [${kind}] }" in its profile`;
-    const outdated = nodesWhere(kind === 'update' ? [] : targets, records, hasOldRelay);
-    if (outdated.size > 0)
-      return `the relay on ${nodeNamesText(outdated)} is from before 0.5: upgrade it with its package or futurestore update, or run futurestore nodes --forget if the node is gone`;
     const refusing = nodesWhere(targets, records, (record) => record?.takes.includes(kind) !== true);
     const withoutRelay = nodesWhere(refusing, records, (record) => record?.ownSchedule !== undefined);
     if (withoutRelay.size > 0)

@@ -2,7 +2,7 @@
  * The caller key is the public key of the client that started a run, as 44 characters of base64url. A node opens private streams only to
  * the holder of that key.
  *
- * Older servers and relays would refuse a run or an order with a new field. So the key is appended to strings that these already have:
+ * Stored runs and orders have no field for it. So the key is appended to strings that these already have:
  * - the content type, as `TYPE; caller-key=KEY`
  * - the signature's id, if the work is signed, as `ID~KEY`
  */
@@ -19,7 +19,7 @@ export const withCallerKey = (contentType: string, callerKey: string | undefined
 export const callerKeyOf = (contentType: string): string | undefined =>
   /; caller-key=([\w-]{44})(?:;|$)/.exec(contentType)?.[1];
 
-/** The signature covers its own id, so a server cannot replace the key there. Older relays treat the id as opaque. */
+/** The signature covers its own id, so a server cannot replace the key there. */
 export const signatureIdWith = (id: string, callerKey: string | undefined): string =>
   callerKey === undefined ? id : `${id}~${callerKey}`;
 

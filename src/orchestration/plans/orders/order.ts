@@ -53,8 +53,10 @@ export interface OrderResult {
   readonly outcome: Outcome;
   /** A sentence that says why, for people. */
   readonly cause?: string;
-  /** A `RefusalCode`, or that of a newer relay, if the relay refused the order. Older relays give only a cause. */
+  /** A `RefusalCode`, or that of a newer relay, if the relay refused the order. */
   readonly refusal?: string;
+  /** See `withdrawnResult`. */
+  readonly isWithdrawn?: true;
   /** The ids of the order's Puppet runs (`nodes/NODE/runs/RUN`), one for each class or catalog that it applied. */
   readonly runs: readonly string[];
   /** Only for commands, scripts and tasks. */
@@ -88,9 +90,9 @@ export interface OrderOutput {
   readonly text: string;
   /** The size of the full output. */
   readonly bytes: number;
-  /** SHA-256 of the full output, in hexadecimal digits. Absent if `text` is all of it, or if the relay is older. */
+  /** SHA-256 of the full output, in hexadecimal digits. Absent if `text` is all of it, and in a result from before this field. */
   readonly sum?: string;
-  /** The end of each stream. Both are absent if nothing was printed on stderr, or if the relay is older. Read them with `streamsOf`. */
+  /** The end of each stream. Both are absent if nothing was printed on stderr, or not recorded apart. Read them with `streamsOf`. */
   readonly stdout?: string;
   readonly stderr?: string;
 }
@@ -118,12 +120,13 @@ export const isStdoutCut = (output: OrderOutput): boolean => {
 
 /**
  * The result of an order that was withdrawn before its node started. The node gets another order later, and this one does not
- * count as an attempt. `orderStateOf` recognises it by the cause, so that string is part of the stored format.
+ * count as an attempt. Not every writer sets `isWithdrawn`, so the cause is part of the stored format.
  */
 export const withdrawnResult: OrderResult = {
   outcome: 'skipped',
   cause: 'the order was taken back before the node had begun: it gets another one',
   runs: [],
+  isWithdrawn: true,
 };
 
 /**

@@ -11,7 +11,6 @@ export interface SignedText {
 
 /** The statement that an operator signs. */
 export interface SignedWork {
-  /** An older relay knows no `encrypted_catalog`, and refuses it. */
   readonly kind: 'catalog' | 'encrypted_catalog' | 'update' | 'program' | 'plan';
   /** Only these nodes may carry it out. */
   readonly nodes: readonly string[];

@@ -73,7 +73,7 @@ interface SignedProgram {
   readonly signed?: SignedText;
 }
 
-/** How a program is run. Older relays and servers refuse work with these fields, so they are never silently ignored. */
+/** How a program is run. */
 export interface ProgramSettings {
   /** The user to run as. Default: the relay's user. */
   readonly runAs?: string;
@@ -115,10 +115,7 @@ export interface Sent {
   readonly parameters?: Readonly<Record<string, ParameterValue>>;
 }
 
-/**
- * The entry of `Sent.files` with the permission bits of the other files, as a JSON object. Older relays refuse a new field, and ignore
- * this entry: no file of a module has such a name.
- */
+/** The entry of `Sent.files` with the permission bits of the other files, as a JSON object. No file of a module has such a name. */
 export const sentModesName = '/modes';
 
 /** A task of a Puppet module. */

@@ -28,7 +28,7 @@ export abstract class WrittenNumber {
 
 /**
  * A Float of Puppet that is a whole number, such as 4.0. For JavaScript it is the same as 4, but a class that wants a Float refuses the
- * Integer 4. Stored as 4.0, which older versions read as 4.
+ * Integer 4. Stored as 4.0.
  */
 export class WholeFloat extends WrittenNumber {
   toString(): string {

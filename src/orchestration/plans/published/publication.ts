@@ -51,8 +51,8 @@ interface Timing {
 
 interface StartTerms extends Timing {
   /**
-   * The request comes from a CI job, and the person who triggered it (its actor) must count as a requester in approval rules. Older servers
-   * would ignore the actor, so this field makes them refuse the request.
+   * The request comes from a CI job, and the person who triggered it (its actor) must count as a requester in approval rules. The request
+   * is refused if its author has no actor.
    */
   readonly countsActor?: boolean;
 }
@@ -61,7 +61,7 @@ interface NewRunTerms {
   readonly parameters: Parameters;
   /**
    * Refuse unless the publication still has this `publishedAtMs`. A version would not identify it, because versions start again after a
-   * withdrawal. Older servers refuse a request with this field.
+   * withdrawal.
    */
   readonly publishedAtMs?: number;
 }

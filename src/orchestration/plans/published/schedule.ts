@@ -5,7 +5,7 @@ import type { StoredPlan } from './publication.ts';
 export interface Schedule extends StoredPlan {
   /** The schedule stores no files or tasks, and instead requests the published plan of that name. */
   readonly published?: true;
-  /** Only in schedules that releases up to 0.5 have stored. */
+  /** Some stored schedules list keywords of their plan here. It has no effect. */
   readonly requires?: readonly string[];
   /** Unparsed, as the user typed them. */
   readonly parameters: Readonly<Record<string, string>>;

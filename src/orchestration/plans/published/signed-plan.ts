@@ -57,7 +57,7 @@ const hasTargetDemandingSignature = (step: Step, records: NodeRecords): boolean 
 
 /**
  * Adds the location of the signature (`place`) and the request's parameters to each step with a target that demands a signature. Other
- * steps stay unchanged, so that older relays can take part in them.
+ * steps stay unchanged.
  */
 export const withSignature = (
   plan: Plan,

@@ -4,8 +4,7 @@
  * A condition such as `{ steps: [a, b], is: 'failed', caught: [b] }` tests the outcome of a sub-plan with the steps a and b. The sub-plan
  * catches the errors of b, so only a failure of a makes the condition true.
  *
- * Older servers and commands refuse a run with an unknown field, so `caught` cannot be stored. `encode` expresses it with the fields that
- * they know, and `decode` restores it.
+ * The stored condition has no field `caught`. `encode` expresses it with the other fields, and `decode` restores it.
  */
 import type { Condition, Plan } from '../plan.ts';
 
@@ -40,7 +39,7 @@ const encode = (
   //   { steps: [a], is: 'ok' }          the test, on the uncaught steps
   //   { steps: [a, b, b], is: 'ok' }    a marker, which lists all steps and then repeats the caught ones
   //
-  // An older server evaluates the marker as an ordinary condition, which holds whenever the test does.
+  // The marker is also valid as an ordinary condition, which holds whenever the test does.
   const marker: StoredCondition = { steps: [...steps, ...caught], is: 'ok' };
   const uncaughtSteps = steps.filter((name) => !caught.includes(name));
   if (uncaughtSteps.length === 0) return [{ steps, is }, marker];

@@ -2,7 +2,8 @@
  * The envelope: a run whose description is the real run, and whose only step is an approval. A server that lacks one of the features that
  * the approval lists does not open it, and so waits at that step instead of failing the run.
  *
- * A run with a loop is stored in one, compressed. So must be any run with a field that 0.5 does not know, under a new feature's name.
+ * A run with a loop is stored in one, compressed. So must be a run with a field that the last release does not know, under a new
+ * feature's name. `stored-fields.test.ts` lists the known fields.
  */
 import type { Plan, PlanRun, Step } from '../plan.ts';
 import { compressed, decompressed } from './compression.ts';
@@ -14,7 +15,7 @@ const advice = 'This run continues automatically when a newer server becomes lea
 const requiresLabel = ' It requires: ';
 const compressedPrefix = 'deflated:';
 
-/** What precedes the JSON in the envelopes that releases up to 0.5 have stored. */
+/** What precedes the JSON in a stored envelope that is not compressed. */
 const plainPrefix = /^(?: {0,2}|run:)(?=\{)/;
 
 /** The names are stored. */
@@ -60,7 +61,7 @@ export const openEnvelope = ({ description = '', steps }: Plan): string | undefi
   return plainPrefix.test(description) ? description.replace(plainPrefix, '') : undefined;
 };
 
-/** The features that follow `requiresLabel` in the approval's text. Envelopes of earlier releases have no such list. */
+/** The features that follow `requiresLabel` in the approval's text. The first forms of the envelope have no such list. */
 const featuresListedIn = ({ work }: Step): readonly string[] => {
   if (work.kind !== 'approve') return [];
   const [, list] = work.text.split(requiresLabel);

@@ -18,13 +18,14 @@ import type { Order, OrderResult } from '../orders/order.ts';
 import { catalogValues } from './catalog-values.ts';
 import { jsonData, integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { signedStep } from './signed-plans.ts';
+import { upgradeOrderResult } from './upgrade-results.ts';
 import { work } from './work.ts';
 
 export const recordContentType = 'application/json';
 const checkParameter = '; then=check';
 
 /**
- * An order's content type carries values which, as fields, would make older relays and servers refuse the order:
+ * An order's content type carries values for which the stored order has no field:
  * - `windowEndMs`: the cluster time at which the run's maintenance window ends.
  * - `callerKey`: the public key of the client that started the run, which alone may fetch sensitive results.
  * - `hasCheck`: the order is a reboot, and a check follows, which decides whether the machine is back.
@@ -35,7 +36,7 @@ export const orderContentType = (
   hasCheck = false,
 ): string => {
   const type = withCallerKey(recordContentType + (hasCheck ? checkParameter : ''), callerKey);
-  // Older relays find `window-end` only if it is the last parameter.
+  // `window-end` must be the last parameter.
   return windowEndMs === undefined ? type : `${type}; window-end=${windowEndMs}`;
 };
 
@@ -46,7 +47,7 @@ export const windowEndOf = (contentType: string): number | undefined => {
   return digits === undefined ? undefined : Number(digits);
 };
 
-const orderSchema = strictObject({
+export const orderSchema = strictObject({
   work,
   noop: yesOrNo,
   /** The node must not start the order after this cluster time. */
@@ -68,7 +69,7 @@ export const readOrder = (value: Uint8Array): RecordReadResult<Order> =>
 /** Throws INVALID_ARGUMENT if no node would accept it. */
 export const writeOrder = (order: Order): Uint8Array => encodeValidated('order', order, readOrder);
 
-const resultSchema = object({
+export const orderResultSchema = object({
   outcome: oneOf(outcomes),
   cause: optional(text),
   refusal: optional(text),
@@ -97,15 +98,16 @@ const resultSchema = object({
   catalogs: optional(list(catalogValues)),
   /** The node was lost after it started the order, which was then cancelled. */
   wasLost: flag,
+  isWithdrawn: flag,
   /** The node keeps the files that came with the order, so repeating the work needs no copy in the store. */
   keepsSent: flag,
 });
 
 /** Newer versions may add fields to a result, so unknown ones are ignored. */
-export const readOrderResult = (value: Uint8Array): RecordReadResult<OrderResult> =>
-  readJson(value, 'the result', resultSchema);
+export const readOrderResult = (value: Uint8Array): RecordReadResult<OrderResult> => {
+  const stored = readJson(value, 'the result', orderResultSchema);
+  return stored.ok ? { ok: true, value: upgradeOrderResult(stored.value) } : stored;
+};
 
 export const writeOrderResult = (result: OrderResult): Uint8Array =>
   encodeValidated('result', result, readOrderResult);
-
-/** A piece of an order's output: `bytes` in base64, from the offset `at`. With `isGone`, the node has no output for the order. */

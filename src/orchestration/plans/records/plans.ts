@@ -1,7 +1,7 @@
 /**
  * Reads and writes the stored JSON of plan runs and their results. The schemas mirror the types in `plan.ts`.
  *
- * A run that uses newer features is wrapped in an envelope: a dummy run that makes an older server wait instead of failing it.
+ * A run with a loop is wrapped in an envelope (`envelope.ts`).
  */
 import * as v from 'valibot';
 import { FuturestoreError, limits } from '../../../protocol/index.ts';
@@ -32,6 +32,7 @@ import { integerFromOne, integerFromZero, readJson, encodeValidated } from './js
 import { runPublication } from './publications.ts';
 import { fromStoredResumes, toStoredResumes } from './resumes.ts';
 import { signedStep } from './signed-plans.ts';
+import { upgradePlanResult } from './upgrade-results.ts';
 import { work } from './work.ts';
 
 const nameList = list(segment);
@@ -122,7 +123,7 @@ const stepOrderProblem = (steps: readonly Step[]): Problem | undefined => {
   return undefined;
 };
 
-const planRun = strictObject({
+export const planRunSchema = strictObject({
   plan: strictObject({
     name: segment,
     description: optional(text),
@@ -166,7 +167,7 @@ const stepResults = list(
   }),
 );
 
-const planResult = object({
+export const planResultSchema = object({
   outcome: oneOf(['ok', 'failed', 'cancelled', 'timed_out']),
   cause: optional(text),
   // The window closed before all targets had started.
@@ -181,7 +182,7 @@ const planResult = object({
 });
 
 const readStoredRun = (value: Uint8Array, bytesMax?: number): RecordReadResult<PlanRun> =>
-  readJson(value, 'the run', planRun, bytesMax);
+  readJson(value, 'the run', planRunSchema, bytesMax);
 
 /** Reads the run inside an envelope. A run without an envelope, or an envelope that this version cannot open, is returned as it is. */
 const readUnwrappedRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
@@ -199,7 +200,7 @@ const readUnwrappedRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
   return readStoredRun(new TextEncoder().encode(innerJson), uncompressedBytesMax);
 };
 
-/** Rewrites the plan's conditions and `resumes` in a form that older versions can read. `fromStoredRun` reverses this. */
+/** Rewrites the plan's conditions and `resumes` into their stored form. `fromStoredRun` reverses this. */
 const toStoredRun = (run: PlanRun): PlanRun => {
   const plan = toStoredPlan(run.plan);
   return run.resumes ? { ...run, plan, resumes: toStoredResumes(run.resumes) } : { ...run, plan };
@@ -219,14 +220,21 @@ export const readPlanRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
   return stored.ok ? { ...stored, value: fromStoredRun(stored.value) } : stored;
 };
 
+/** The result as it is stored, for its outcomes and causes. Whatever resumes or queues a run needs `readResultOfRun`. */
 export const readPlanResult = (value: Uint8Array): RecordReadResult<PlanResult> => {
-  const stored = readJson(value, 'the result', planResult);
+  const stored = readJson(value, 'the result', planResultSchema);
   if (!stored.ok) return stored;
   const { stepsInSnapshot, allSteps = stepsInSnapshot, ...rest } = stored.value;
   const result = stepsInSnapshot === undefined ? rest : { ...rest, isRestored: true as const };
   if (allSteps === undefined) return { ok: true, value: result };
   const steps = readJson(decompressed(allSteps), 'the result', stepResults, uncompressedBytesMax);
   return steps.ok ? { ok: true, value: { ...result, steps: steps.value } } : steps;
+};
+
+/** The result in the form that the engine knows, whichever format it is stored in. */
+export const readResultOfRun = (run: PlanRun, value: Uint8Array): RecordReadResult<PlanResult> => {
+  const stored = readPlanResult(value);
+  return stored.ok ? { ok: true, value: upgradePlanResult(run, stored.value) } : stored;
 };
 
 /** Throws INVALID_ARGUMENT if no reader would accept it, or if it is too large for a value. */
@@ -257,12 +265,22 @@ const toStoredResult = ({ isRestored, ...result }: PlanResult): StoredResult => 
   return { ...result, steps: steps.filter(isOutsideLoops), allSteps: compressed(jsonText(steps)) };
 };
 
-/** Infinity if readers would refuse to decompress the result. */
-export const storedResultBytes = (result: PlanResult): number => {
+/** Leaves space for the key and the rest of the write. */
+const resultBytesMax = limits.valueBytesMax - 16 * 1024;
+
+export const isResultTooLong = (result: PlanResult): boolean => {
   const bytesOf = (record: object): number => new TextEncoder().encode(JSON.stringify(record)).length;
-  return bytesOf(result) > uncompressedBytesMax ? Infinity : bytesOf(toStoredResult(result));
+  return bytesOf(result) > uncompressedBytesMax || bytesOf(toStoredResult(result)) > resultBytesMax;
 };
 
+/** Only what a resumed run needs. That is never larger than the plan, so it fits. `upgradePlanResult` derives the lists again. */
+const withoutFailedLists = (result: PlanResult): PlanResult => ({
+  ...result,
+  steps: result.steps.map(({ failed: _, ...rest }) => rest),
+});
+
 /** Throws INVALID_ARGUMENT if no reader would accept the result, or if it is too large for a value. */
-export const writePlanResult = (result: PlanResult): Uint8Array =>
-  encodeValidated('result', toStoredResult(result), readPlanResult);
+export const writePlanResult = (result: PlanResult): Uint8Array => {
+  const fitting = isResultTooLong(result) ? withoutFailedLists(result) : result;
+  return encodeValidated('result', toStoredResult(fitting), readPlanResult);
+};

@@ -31,7 +31,7 @@ const parameters = dictionary(jsonData);
 /** Stored in a run: the publication's version and commit, and the requester's parameters. */
 export const runPublication = strictObject({ version: integerFromOne, commit: optional(text), parameters });
 
-const publication = strictObject({
+export const publicationSchema = strictObject({
   ...storedPlanFields,
   // The values that no request can change.
   fixed: parameters,
@@ -54,7 +54,7 @@ const startTerms = { ...timing, countsActor: optional(yesOrNo) };
 
 const newRunTerms = { parameters, publishedAtMs: optional(integerFromZero) };
 
-const request = byKind<PlanRequest>({
+export const requestSchema = byKind<PlanRequest>({
   start: strictObject({ kind: oneOf(['start']), ...newRunTerms, noop: yesOrNo, ...startTerms }),
   preview: strictObject({ kind: oneOf(['preview']), ...newRunTerms, ...timing }),
   resume: strictObject({ kind: oneOf(['resume']), run: segment, ...startTerms }),
@@ -82,9 +82,9 @@ const answer = object({
 
 /** Publications and requests are refused as a whole if they have an unknown field: it could be a restriction. */
 export const readPublication = (value: Uint8Array): RecordReadResult<Publication> =>
-  readJson(value, 'the published plan', publication);
+  readJson(value, 'the published plan', publicationSchema);
 export const readPlanRequest = (value: Uint8Array): RecordReadResult<PlanRequest> =>
-  readJson(value, 'the request', request, requestBytesMax);
+  readJson(value, 'the request', requestSchema, requestBytesMax);
 export const readRequestAnswer = (value: Uint8Array): RecordReadResult<RequestAnswer> =>
   readJson(value, 'the answer', answer);
 

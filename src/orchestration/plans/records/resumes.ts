@@ -3,8 +3,8 @@
  * succeeded, `due` those that still need the work, and `recompare` those to compare again. `changed` lists the steps that have made
  * a change.
  *
- * Older versions know only `run` and `done`. They refuse an unknown field, but ignore entries of `done` that name no step. So the
- * other fields are stored inside `done`, under names that start with a slash, which no step's name does:
+ * The stored format has only `run` and `done`. The other fields are stored inside `done`, under names that start with a slash, which no
+ * step's name does:
  *
  *     in memory:  { run, done: { web: ['web1'] }, changed: ['web'], due: { web: ['web2'] } }
  *     stored:     { run, done: { web: ['web1'], '/changed': ['web'], '/due/web': ['web2'] } }

@@ -25,7 +25,7 @@ const nodesIn = ({ outcome, cancelledAtMs, steps }: PlanResult): readonly string
   const limited = steps.filter(({ failed }) => failed !== undefined);
   if (limited.length > 0)
     return joined(limited.flatMap(({ done, interrupted = [], failed = [] }) => [done, interrupted, failed]));
-  // The results of earlier releases do not show which steps have a limit.
+  // A result without `failed` does not show which steps have a limit.
   if (steps.some(mayOmitTargets)) return undefined;
   return joined(steps.flatMap(({ done, leftOut }) => [done, Object.keys(leftOut)]));
 };

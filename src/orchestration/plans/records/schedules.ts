@@ -16,7 +16,7 @@ import type { ScheduleTiming, Schedule, ScheduleState } from '../published/sched
 import { integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { storedPlanFields } from './stored-plans.ts';
 
-const schedule = strictObject({
+export const scheduleSchema = strictObject({
   ...storedPlanFields,
   published: flag,
   requires: optional(list(oneOf(['lockstep', 'for_each', 'always', 'concurrency in percent']))),
@@ -31,7 +31,7 @@ const schedule = strictObject({
   windowMs: optional(integerFromOne),
 });
 
-const state = strictObject({
+export const scheduleStateSchema = strictObject({
   sinceMs: integerFromZero,
   isPaused: yesOrNo,
   run: optional(strictObject({ plan: segment, id: segment })),
@@ -40,9 +40,9 @@ const state = strictObject({
 
 /** Both are refused as a whole if they have an unknown field: a newer version could have written a restriction into it. */
 export const readSchedule = (value: Uint8Array): RecordReadResult<Schedule> =>
-  readJson(value, 'the schedule', schedule);
+  readJson(value, 'the schedule', scheduleSchema);
 export const readScheduleState = (value: Uint8Array): RecordReadResult<ScheduleState> =>
-  readJson(value, 'the state of the schedule', state);
+  readJson(value, 'the state of the schedule', scheduleStateSchema);
 
 /** Both throw INVALID_ARGUMENT if no reader would accept the record, or if it is too large for a value. */
 export const writeSchedule = (value: Schedule): Uint8Array =>

@@ -16,7 +16,7 @@ export const planSignature = strictObject({ key: text, untilMs: integerFromZero,
 /** An order's reference to the step of a signed plan that it must match. */
 export const signedStep = strictObject({ place, step: segment, parameters });
 
-const signedPlan = strictObject({
+export const signedPlanSchema = strictObject({
   ...storedPlanFields,
   fixed: parameters,
   signedAtMs: integerFromZero,
@@ -25,7 +25,7 @@ const signedPlan = strictObject({
 });
 
 export const readSignedPlan = (json: string): RecordReadResult<SignedPlan> =>
-  readJson(json, 'the signed plan', signedPlan);
+  readJson(json, 'the signed plan', signedPlanSchema);
 
 /** The signed text has at most 1 MiB, but is stored as a string within JSON, where escaping makes it longer. */
 export const signedPlanBytesMax = 3 * 1024 * 1024;

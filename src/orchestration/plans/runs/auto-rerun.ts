@@ -1,6 +1,6 @@
 /**
  * An automatic rerun is an ad hoc agent run on one node, with its reason as the plan's description. It is recognised by its name, because
- * older servers and relays refuse new fields.
+ * the stored run has no field for that.
  */
 import type { Order } from '../orders/order.ts';
 

@@ -4,7 +4,7 @@ import { boltPlanName, isAdHoc } from './run-title.ts';
 
 const prefix = 'Bolt process ';
 
-/** The plan's description names the process, because older servers refuse a run with a new field. */
+/** The plan's description names the process, because the stored run has no field for it. */
 export const boltDescription = (id: string): string => prefix + id;
 
 export interface GroupedRun {

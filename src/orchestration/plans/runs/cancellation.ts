@@ -8,7 +8,7 @@
  *     the result is written      it still says that web1 is drained
  *
  * So that result is provisional. Once the run's orders have ended, the leader replaces it with the record, which it derives from them.
- * Older leaders do not, so a reader whose wait has timed out derives the record itself.
+ * A stored run can still lack it, so a reader whose wait has timed out derives the record itself.
  */
 import { noBytes } from '../../../lib/values/index.ts';
 import { orchestratorName } from '../../../protocol/events/index.ts';
@@ -75,7 +75,7 @@ export const factsAtCancellation = (ended: RunFacts): RunFacts => {
   };
 };
 
-/** Whether orders may have been deleted, as an older leader does without a record. The rest would show too little work. */
+/** Whether orders were perhaps deleted before a record was stored. The rest would show too little work. */
 const mayLackOrders = (
   { orders, endedAtMs = 0 }: RunFacts,
   stored: PlanResult,

@@ -16,6 +16,6 @@ export const hasPrivateOutput = ({ steps }: Plan): boolean => steps.some(isPriva
 /** A cause quotes output only after a colon, as in 'exited with code 1: disk full'. */
 export const withoutQuotedOutput = (cause: string): string => cause.split(': ', 1)[0] ?? '';
 
-/** The part of a run's, step's or node's cause that may be stored. Older relays quote even private output. */
+/** The part of a run's, step's or node's cause that may be stored. A stored cause can quote even private output. */
 export const publicCause = (plan: Plan, cause: string): string =>
   hasPrivateOutput(plan) ? withoutQuotedOutput(cause) : cause;

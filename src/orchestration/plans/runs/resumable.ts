@@ -2,7 +2,7 @@
 import type { Future } from '../../../protocol/index.ts';
 import { isLoop } from '../loops.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
-import { readPlanResult, readPlanRun } from '../records/plans.ts';
+import { readPlanRun, readResultOfRun } from '../records/plans.ts';
 import { awaitsRecord } from './cancellation.ts';
 import { isUnmodifiedSinceFinish } from './repeat.ts';
 
@@ -25,7 +25,7 @@ const whyIncomplete = ({ plan }: PlanRun, result: PlanResult, resultFuture: Futu
     return 'was ended by a version that is too old for its plan';
   const mayBeOutdated = result.isProvisional === true && awaitsRecord(resultFuture);
   return mayBeOutdated && plan.steps.some(isLoop)
-    ? 'was cancelled under an older leader, and its orders are no longer available'
+    ? 'was cancelled without a final record, and its orders are no longer available'
     : undefined;
 };
 
@@ -47,7 +47,7 @@ export const resumableRun = (
       reason: 'still_running',
       problem: `run ${runId} is still in progress: check it with futurestore plan status ${runId}`,
     };
-  const result = readPlanResult(resultFuture.value ?? new Uint8Array());
+  const result = readResultOfRun(parsed.value, resultFuture.value ?? new Uint8Array());
   if (!result.ok)
     return {
       reason: 'unreadable',

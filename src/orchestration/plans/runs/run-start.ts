@@ -12,7 +12,7 @@ export interface RunStart {
   readonly atMs: number;
   /** No node starts later than this after `atMs`. */
   readonly windowMs?: number | undefined;
-  /** The public key of the client that starts the run. It is stored in the content type, because older servers would refuse a new field. */
+  /** The public key of the client that starts the run. It is stored in the content type, because the stored run has no field for it. */
   readonly callerKey?: string | undefined;
   /** Set if a schedule starts the run. It is stored in the same way. */
   readonly scheduleId?: string | undefined;

@@ -45,7 +45,7 @@ export const isAdHoc = ({ name, steps }: Plan): boolean => {
   return steps.every((step) => step.line === 0);
 };
 
-/** Records the selectors as the plan's description, because older servers refuse a run with a new field. */
+/** Records the selectors as the plan's description, because the stored run has no field for them. */
 export const withSelectors = (plan: Plan, selectors: readonly string[] = []): Plan => {
   const text = selectors.join(', ');
   return text === '' || text.length > lengthMax ? plan : { ...plan, description: `on ${text}` };

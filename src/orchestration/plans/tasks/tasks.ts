@@ -224,7 +224,7 @@ export interface TaskDescription extends Pick<KnownTask, 'sums'> {
   readonly files: readonly string[];
   /** The text of its JSON file. */
   readonly metadata?: string;
-  /** The definitions of the type aliases that its parameters use, by their names in lower case. Absent if the relay is older. */
+  /** The definitions of the type aliases that its parameters use, by their names in lower case. */
   readonly aliases?: TypeScope['aliases'];
 }
 

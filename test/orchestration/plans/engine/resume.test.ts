@@ -4,6 +4,7 @@ import {
   cancelledResult,
   readPlanResult,
   readPlanRun,
+  readResultOfRun,
   resumedRun,
   writePlanResult,
   writePlanRun,
@@ -57,7 +58,11 @@ const play = (given: PlanRun, ends: Ends = {}): Played => {
 };
 
 const start = (steps: readonly Step[], ends: Ends): Played => play(runOf(planOf(...steps)), ends);
-const resume = ({ run, result }: Played, ends?: Ends): Played => play(resumedRun(run, 'r0', result), ends);
+const resume = ({ run, result }: Played, ends?: Ends): Played => {
+  const stored = readResultOfRun(run, writePlanResult(result));
+  if (!stored.ok) throw new Error(stored.problem);
+  return play(resumedRun(run, 'r0', stored.value), ends);
+};
 
 const step = (name: string, more: Partial<Step> = {}): Step => stepOf(name, { targets: ['a', 'b'], ...more });
 const when = (is: Condition['is'], ...steps: readonly string[]): Partial<Step> => ({ when: [{ steps, is }] });

@@ -1,4 +1,4 @@
-/** Which nodes are half-way follows from the fields of a result. Only those of earlier releases are read by their causes. */
+/** Which nodes are half-way follows from the fields of a result. Only a result that was stored without them is read by its causes. */
 import { describe, expect, test } from 'vitest';
 import { halfWayAfter, loopEnds } from '../../../../src/orchestration/plans/engine/half-way.ts';
 import {
@@ -46,7 +46,7 @@ describe.each([
     run.end('web.drain@b lb');
     run.begin('web.update@b b');
     end(run);
-    const result = change(run.result ?? expect.unreachable());
+    const result = run.stored(change(run.result ?? expect.unreachable()));
     expect(loopEnds(run.model.run, result)).toMatchObject([{ interrupted: ['b'], failed: new Set(['a']) }]);
     expect(halfWayAfter(run.model.run, result)).toEqual({ web: ['b', 'a'] });
   });
@@ -64,7 +64,8 @@ describe.each([
     run.model.orders.set(key, unclaimedOrder(offered, { outcome: 'timed_out', cause, runs: [] }));
     run.wait(0);
     run.end(next, 'failed');
-    expect(halfWayAfter(run.model.run, change(run.result ?? expect.unreachable()))).toEqual({ web: ['b'] });
+    const result = run.stored(change(run.result ?? expect.unreachable()));
+    expect(halfWayAfter(run.model.run, result)).toEqual({ web: ['b'] });
   });
 });
 

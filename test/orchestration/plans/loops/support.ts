@@ -3,8 +3,8 @@ import {
   cancelledResult,
   compilePlan,
   planProblemText,
-  readPlanResult,
   readPlanRun,
+  readResultOfRun,
   resumedRun,
   writePlanResult,
   writePlanRun,
@@ -74,7 +74,12 @@ export class Rollout {
   }
 
   get result(): PlanResult | undefined {
-    return this.model.result && valueOf(readPlanResult(writePlanResult(this.model.result)));
+    return this.model.result && this.stored(this.model.result);
+  }
+
+  /** What a reader gets if this run has stored such a result. */
+  stored(result: PlanResult): PlanResult {
+    return valueOf(readResultOfRun(this.model.run, writePlanResult(result)));
   }
 
   #find(order: string): string {

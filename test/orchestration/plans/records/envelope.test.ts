@@ -1,4 +1,4 @@
-/** A run that uses newer features is stored so that older servers wait instead of failing it. */
+/** Every stored form of the envelope opens, and one with an unknown feature makes its run wait. */
 import { expect, test } from 'vitest';
 import { decide, readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/index.ts';
 import type { PlanRun, Step } from '../../../../src/orchestration/plans/index.ts';
