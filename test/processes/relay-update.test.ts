@@ -122,7 +122,7 @@ test(
     // Both are stored before the old relay reports. The leader compiles them at each start, also one from the console.
     const fit = { version: '1', takes: ['command'], variables: {}, start: '1' };
     await client.resolve('nodes/old1/relay', { json: fit });
-    for (const line of ['plan publish ./check.yaml', 'schedule add yearly ./check.yaml --every yearly'])
+    for (const line of ['plan publish ./check.yaml', 'schedule add later ./check.yaml --at 2099-01-01T03:00'])
       expect(await operate(line)).toMatchObject({ code: 0 });
     await client.delete('nodes/old1/relay');
     await addNode('old1', 'update, command, script', build.command);
@@ -133,7 +133,7 @@ test(
       'task run unknown::task --nodes old1',
       'plan run ./check.yaml',
       'plan start check',
-      'schedule run yearly',
+      'schedule run later',
     ]) {
       const { code, stderr } = await operate(line);
       expect(stderr, line).toMatch(/the relay on old1 runs a release before 0\.5.*futurestore update/);
