@@ -1,7 +1,6 @@
 /** A site of the first version with plans is stopped while a plan runs, and started with this release. A script plays Puppet. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { textOf } from '../../src/client/index.ts';
 import { buildOf, firstWithPlans } from '../support/other-build.ts';
 import type { OtherBuild } from '../support/other-build.ts';
 import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
@@ -64,13 +63,12 @@ const startSite = async (old: string): Promise<void> => {
     writeFileSync(program, puppet(node), { mode: 0o755 });
     await agents.add(node, '', `orders: { take: [apply], puppet: '${program}' }\n`, old);
   }
-  const client = await cluster.connect();
-  await eventually('all relays have said what they take', async () => {
-    const { futures } = await client.list('nodes/*/relay', { values: true });
-    return (
-      futures.filter((nodeRecord) => textOf(nodeRecord).includes('"takes":["apply"]')).length === nodes.length
-    );
-  });
+  // This release's client refuses these servers.
+  for (const node of nodes)
+    await eventually(`the relay of ${node} has said what it takes`, async () => {
+      const line = ['get', `nodes/${node}/relay`, '--profile', cluster.path('admin.yaml')];
+      return (await run(line, { command: old })).stdout.includes('"apply"');
+    });
   for (const [name, text] of Object.entries(plans)) writeFileSync(cluster.path(`${name}.yaml`), text);
 };
 

@@ -114,9 +114,9 @@ class Site {
 }
 
 // Promise: mixed-versions
-test('cancelled runs of the last build without loops are resumed after the upgrade', async ({ skip }) => {
-  const [old = ''] = oldCommands(skip);
-  const site = await Site.start(old);
+test('runs that a command without loops has started and cancelled are resumed after the upgrade', async ({ skip }) => {
+  const [old = '', server = ''] = oldCommands(skip);
+  const site = await Site.start(server);
   const cancelled = await site.cancelled(old, old, 'plain');
   const longAgo = await site.cancelled(old, old, 'plain');
   await site.deleteOrders(longAgo);
