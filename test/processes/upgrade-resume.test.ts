@@ -114,7 +114,9 @@ class Site {
 }
 
 // Promise: mixed-versions
-test('runs that a command without loops has started and cancelled are resumed after the upgrade', async ({ skip }) => {
+test('runs that a command without loops has started and cancelled are resumed after the upgrade', async ({
+  skip,
+}) => {
   const [old = '', server = ''] = oldCommands(skip);
   const site = await Site.start(server);
   const cancelled = await site.cancelled(old, old, 'plain');

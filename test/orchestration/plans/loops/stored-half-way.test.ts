@@ -80,7 +80,14 @@ test('a node is half-way if its order was open at the end, because it may still 
 test('a result that is too large for its list of failed nodes still shows them as half-way', () => {
   const targets = Array.from({ length: 6000 }, (_, index) => `${index}`.padStart(100, 'n'));
   const run = runOf(planOf(stepOf('web', { targets, concurrency: 1 })));
-  const web = { name: 'web', outcome: 'failed', done: [], due: targets, failed: targets, leftOut: {} } as const;
+  const web = {
+    name: 'web',
+    outcome: 'failed',
+    done: [],
+    due: targets,
+    failed: targets,
+    leftOut: {},
+  } as const;
   const read = readResultOfRun(run, writePlanResult({ outcome: 'failed', steps: [web] }));
   expect(read.ok && halfWayAfter(run, read.value)).toEqual({ web: targets });
 });
