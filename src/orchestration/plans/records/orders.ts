@@ -13,12 +13,11 @@ import {
 } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
 import { withCallerKey } from '../orders/caller-key.ts';
-import { outcomes } from '../orders/order.ts';
+import { outcomes, withdrawnResult } from '../orders/order.ts';
 import type { Order, OrderResult } from '../orders/order.ts';
 import { catalogValues } from './catalog-values.ts';
 import { jsonData, integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { signedStep } from './signed-plans.ts';
-import { upgradeOrderResult } from './upgrade-results.ts';
 import { work } from './work.ts';
 
 export const recordContentType = 'application/json';
@@ -102,6 +101,21 @@ export const orderResultSchema = object({
   /** The node keeps the files that came with the order, so repeating the work needs no copy in the store. */
   keepsSent: flag,
 });
+
+/** With other words, an order without `refusal` has simply failed. */
+const refusalWords =
+  /does not accept \w+ orders|it is not listed in orders\.\w+|has no "orders" section|refused the \w+: .* is outside orders\.directories|refused to pass input|only with an operator's signature/;
+
+/** Derives `isWithdrawn` and `refusal`, where the stored result lacks them. */
+const upgradeOrderResult = (result: OrderResult): OrderResult => {
+  const { outcome, cause = '', refusal, output, runs } = result;
+  if (outcome === withdrawnResult.outcome && cause === withdrawnResult.cause)
+    return { ...result, isWithdrawn: true };
+  // A program that ran can print anything, and its output may be quoted in the cause.
+  const hasRun = output !== undefined || runs.length > 0;
+  const isRefusal = outcome === 'failed' && refusal === undefined && !hasRun && refusalWords.test(cause);
+  return isRefusal ? { ...result, refusal: 'not_allowed' } : result;
+};
 
 /** Newer versions may add fields to a result, so unknown ones are ignored. */
 export const readOrderResult = (value: Uint8Array): RecordReadResult<OrderResult> => {

@@ -1,5 +1,5 @@
 /**
- * Brings stored results into the one form that the engine knows.
+ * Brings a run's stored result into the one form that the engine knows.
  *
  * A stored result can lack fields: its format had none yet, or it was too large for them. Some facts then show only in its causes. The
  * sentences here belong to those formats, and must not follow `engine/words.ts`.
@@ -7,7 +7,7 @@
 import { workedTargets } from '../engine/recompare.ts';
 import { isLimited } from '../engine/rules.ts';
 import { isLoop, withIterations, type OuterStep } from '../loops.ts';
-import { withdrawnResult, type OrderResult, type Outcome } from '../orders/order.ts';
+import type { Outcome } from '../orders/order.ts';
 import type { PlanResult, PlanRun, Step, StepResult } from '../plan.ts';
 
 const restorePrefix = 'cancelled by a restore: ';
@@ -116,19 +116,4 @@ export const upgradePlanResult = (run: PlanRun, result: PlanResult): PlanResult 
     ...(result.cause?.startsWith(restorePrefix) === true && { isRestored: true }),
     steps: result.steps.map((own) => (derived.has(own.name) ? { ...own, ...derived.get(own.name) } : own)),
   };
-};
-
-/** With other words, an order without `refusal` has simply failed. */
-const refusalWords =
-  /does not accept \w+ orders|it is not listed in orders\.\w+|has no "orders" section|refused the \w+: .* is outside orders\.directories|refused to pass input|only with an operator's signature/;
-
-/** Derives `isWithdrawn` and `refusal`, where the stored result lacks them. */
-export const upgradeOrderResult = (result: OrderResult): OrderResult => {
-  const { outcome, cause = '', refusal, output, runs } = result;
-  if (outcome === withdrawnResult.outcome && cause === withdrawnResult.cause)
-    return { ...result, isWithdrawn: true };
-  // A program that ran can print anything, and its output may be quoted in the cause.
-  const hasRun = output !== undefined || runs.length > 0;
-  const isRefusal = outcome === 'failed' && refusal === undefined && !hasRun && refusalWords.test(cause);
-  return isRefusal ? { ...result, refusal: 'not_allowed' } : result;
 };
