@@ -276,7 +276,10 @@ export const isResultTooLong = (result: PlanResult): boolean => {
 /** Only what a resumed run needs. That is never larger than the plan, so it fits. `upgradePlanResult` derives the lists again. */
 const withoutFailedLists = (result: PlanResult): PlanResult => ({
   ...result,
-  steps: result.steps.map(({ failed: _, ...rest }) => rest),
+  steps: result.steps.map((own) => {
+    const { failed: _, ...rest } = own;
+    return rest;
+  }),
 });
 
 /** Throws INVALID_ARGUMENT if no reader would accept the result, or if it is too large for a value. */
