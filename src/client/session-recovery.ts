@@ -55,10 +55,9 @@ export class SessionRecovery {
     session.detached(environment.now());
   }
 
-  /** Starts the time within which the server must answer `open_session`. Call it on the welcome, which the request may precede. */
-  watchOpening(): void {
-    const { timers, session, connection, environment } = this.#parts;
-    if (session.state.kind !== 'opening' || connection.state.kind === 'connecting') return;
+  /** Starts the time within which the server must answer `open_session`. */
+  #watchOpening(): void {
+    const { timers, connection, environment } = this.#parts;
     const waitMs = openPatienceFactor * connection.patienceMs * 2 ** this.#stalls;
     this.#openingSinceMs = environment.now();
     timers.set(this.#stallTimer, this.#openingSinceMs + waitMs);
@@ -96,7 +95,7 @@ export class SessionRecovery {
     const opensWithoutWrites = this.#parts.lastingSession !== undefined && !isBackingOff;
     const body = this.#parts.session.open(id, this.#parts.outbox.hasWrites || opensWithoutWrites);
     if (body === undefined) return undefined;
-    this.watchOpening();
+    this.#watchOpening();
     return { id, body };
   }
 

@@ -79,7 +79,7 @@ const release = async (root: string): Promise<string> => {
   const version = contents.builtVersion(root);
   const deb = await debOf(contents.packageParts(root, nodeScript), 'amd64', 0);
   workstation.write(`/root/futurestore_${version}_amd64.deb`, deb);
-  const [name, archive] = npmArchive({ root, version, modifiedSeconds: 0 });
+  const [name, archive] = await npmArchive({ root, version, modifiedSeconds: 0 });
   workstation.write(`/root/${name}`, archive);
   // The machines reach no registry.
   const places = ['--prefix', join(directory, version), '--cache', join(directory, 'cache')];

@@ -20,16 +20,13 @@ import { promisify } from 'node:util';
 
 const execute = promisify(execFile);
 
-/** The commit of the first release. Servers, clients and data of it must work with every later build. */
+/** The commit of the first release. Every later build must open its data. */
 export const firstRelease = '5647859';
 
 /** The first one with plans and orders. The same holds for it. */
 export const firstWithPlans = 'a5f0a10';
 
-/** The first one with turns, schedules and sealed values. The same holds for it. */
-export const firstWithTurns = 'b2343633';
-
-/** The first one with a console. The same holds for its API and its history. */
+/** The first one with a console. The same holds for its history. */
 export const firstWithConsole = 'b8eee1d2';
 
 /** The last one without `lockstep` and `for_each`, and the first that has them. Their leaders do not record where a cancelled run stood. */
@@ -48,7 +45,7 @@ export const firstWithQueue = '53b0a31b';
 /** The last one whose relays and consoles store no checksums. */
 export const lastWithoutRelayChecksums = 'fd5c2054';
 
-/** The release that most sites upgrade from. Move it with each release. */
+/** The only release that works beside this one. Move it with each release. */
 export const previousRelease = 'fd5c2054';
 
 export interface OtherBuild {

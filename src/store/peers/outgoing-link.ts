@@ -38,7 +38,6 @@ export class OutgoingLink {
   /** Undefined while waiting. */
   #dialed: Dialed | undefined;
   #socket: TLSSocket | undefined;
-  #protocolVersion = peerProtocolVersion;
   #up = false;
   #upSinceMs = 0;
   /** The link was up and broke, and it is not known yet whether the peer's process has ended. */
@@ -163,7 +162,7 @@ export class OutgoingLink {
           this.#logFailure(withDateAdvice(errorMessage(error), codeOf(error)));
           if (isConnectionRefused(error)) this.#onConnectionRefused();
           if (error instanceof TooOldPeerError && !this.#closed)
-            this.#events.refused(this.#peer.id, { reason: error.message, removed: false });
+            this.#events.refused(this.#peer.id, { reason: error.message, removed: false, isTooOld: true });
         },
         closed: (withError) => this.#onSocketClosed(withError),
       });
@@ -213,7 +212,7 @@ export class OutgoingLink {
 
   #onHelloAccepted(socket: TLSSocket): void {
     clearTimeout(this.#connectTimer);
-    this.#protocolVersion = agreedVersion(socket) ?? this.#protocolVersion;
+    const version = agreedVersion(socket) ?? peerProtocolVersion;
     this.#up = true;
     this.#upSinceMs = performance.now();
     this.#mayHaveExited = false;
@@ -222,9 +221,8 @@ export class OutgoingLink {
     this.#lastLoggedReason = '';
     const { logger = silentLogger } = this.#options;
     const { id, name } = this.#peer;
-    if (this.#purpose === 'messages')
-      logger.info({ peer: id, name, version: this.#protocolVersion }, 'connected to a peer');
-    this.#events.connected(id, this.#protocolVersion);
+    if (this.#purpose === 'messages') logger.info({ peer: id, name, version }, 'connected to a peer');
+    this.#events.connected(id, version);
   }
 
   #startPinging(socket: TLSSocket): void {

@@ -5,6 +5,7 @@ import type { CatalogKey, NodeRecord, Plan, ScriptWork, Sent, Step, TaskWork } f
 import { checksumOf } from '../../work/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
+import { refuseOldRelays } from '../nodes/known-nodes.ts';
 import type { Targets } from '../nodes/targets.ts';
 import type { PlanToRun } from '../plans/compile.ts';
 import { normalizeWindowsScript } from '../plans/script-files.ts';
@@ -78,6 +79,7 @@ export const sendPayload = async <Work extends ScriptWork | TaskWork>(
   { files, modes, secrets = {} }: Payload,
   { nodes, known: allNodes }: Targets,
 ): Promise<Work> => {
+  refuseOldRelays(nodes, allNodes);
   const nodeRecords = new Map(allNodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
   const accepts = (node: string, kind: 'script' | 'task'): boolean =>
     nodeRecords.get(node)?.takes.includes(kind) === true;
