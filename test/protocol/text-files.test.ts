@@ -1,8 +1,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { text as textOfStream } from 'node:stream/consumers';
 import { describe, expect, test } from 'vitest';
-import { decodeTextFile, encodingProblem, readTextFile } from '../../src/lib/text/index.ts';
+import { decodeTextFile, decodeTextStream, encodingProblem, readTextFile } from '../../src/lib/text/index.ts';
 
 const text = 'endpoints:\n  - grüße\n';
 const utf16 = (order: 'le' | 'be', mark: string): Buffer => {
@@ -20,6 +22,15 @@ describe('a text file', () => {
     ['old Mac line ends', Buffer.from(text.replaceAll('\n', '\r'))],
   ])('is read as %s', (_what, bytes) => {
     expect(decodeTextFile(bytes)).toBe(text);
+  });
+
+  test('is the same wherever its pieces end', async () => {
+    const content = 'key,grü\0ße\n';
+    const bytes = Buffer.from(content);
+    for (let end = 1; end < bytes.length; end += 1) {
+      const pieces = Readable.from([bytes.subarray(0, end), bytes.subarray(end)]);
+      expect(await textOfStream(decodeTextStream(pieces))).toBe(content);
+    }
   });
 
   test.each([

@@ -7,10 +7,10 @@ const decoderFor = (start: Uint8Array): InstanceType<typeof TextDecoder> =>
 /** UTF-16 that lacks its mark is often valid UTF-8, but then has a NUL beside its first character. */
 export const startsWithNul = (text: string): boolean => text.slice(0, 2).includes('\0');
 
-const textFrom = (decode: () => string): string | undefined => {
+const textFrom = (decode: () => string, isStart = true): string | undefined => {
   try {
     const text = decode();
-    return startsWithNul(text) ? undefined : text;
+    return isStart && startsWithNul(text) ? undefined : text;
   } catch {
     return undefined;
   }
@@ -47,7 +47,8 @@ export async function* decodeTextStream(
 ): AsyncGenerator<string, void, undefined> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
   const decode = (bytes: Uint8Array, stream: boolean): string => {
-    const text = textFrom(() => (decoder ??= decoderFor(bytes)).decode(bytes, { stream }));
+    const isStart = decoder === undefined;
+    const text = textFrom(() => (decoder ??= decoderFor(bytes)).decode(bytes, { stream }), isStart);
     if (text === undefined) throw new EncodingError(bytes);
     return text;
   };

@@ -83,8 +83,8 @@ export class Components {
   readonly eviction: Eviction;
   /** Decides whether this server makes progress. */
   readonly health: Health;
-  /** Decides whether an empty server founds a cluster. */
   readonly oldPeers: OldPeers;
+  /** Decides whether an empty server founds a cluster. */
   readonly founding: Founding;
   /** On the leader, adds the servers that the configuration file lists. */
   readonly growth: Growth;
