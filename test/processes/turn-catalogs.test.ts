@@ -26,14 +26,14 @@ const ruby = async <Result>(program: string, ...args: readonly string[]): Promis
 describe.skipIf(!puppetVersion)(`turns in catalogs of Puppet ${puppetVersion}`, () => {
   // Promise: puppet-guarded-restarts
   test('in random catalogs with random faults, no guarded service restarts outside its turn, and no restart is lost', async () => {
+    const events = ['guarded restart', 'waited', 'kept', 'kept grant', 'started', 'interrupted'];
     const { failed, shortest, counts } = await ruby<{
       failed: string[];
       shortest: string | null;
       counts: Record<string, number>;
-    }>('generated_catalogs', String(seedOr(60)), String(shortOrLong(25, 500)));
+    }>('generated_catalogs', String(seedOr(60)), String(shortOrLong(25, 500)), ...events);
     expect(failed, shortest ?? '').toEqual([]);
-    for (const event of ['guarded restart', 'waited', 'kept', 'kept grant', 'started', 'interrupted'])
-      expect(counts[event], event).toBeGreaterThan(0);
+    for (const event of events) expect(counts[event], event).toBeGreaterThan(0);
   });
 
   // Promise: puppet-guarded-restarts

@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-# ruby generated_catalogs.rb FIRST_SEED COUNT: applies random catalogs with turns under random faults, and prints the result as JSON.
+# ruby generated_catalogs.rb FIRST_SEED COUNT [EVENT...]: applies random catalogs with turns under random faults, and prints the result as JSON.
 require_relative 'simulated_node'
 
 # One random manifest, and what its author expects of it.
@@ -114,8 +114,10 @@ def play(seed, counts)
 end
 
 SimulatedNode.boot do
-  first, count = ARGV.map { |text| Integer(text) }
+  first, count = ARGV.shift(2).map { |text| Integer(text) }
   counts = {}
-  failures = (first...first + count).filter_map { |seed| play(seed, counts) }
+  # The other arguments are events that must occur. A rare one can take more catalogs.
+  seeds = (first...first + (10 * count)).lazy.take_while { |seed| seed < first + count || (ARGV - counts.keys).any? }
+  failures = seeds.filter_map { |seed| play(seed, counts) }.to_a
   puts JSON.generate(failed: failures.map { |trace| trace.lines.first }, shortest: failures.min_by(&:size), counts: counts)
 end
