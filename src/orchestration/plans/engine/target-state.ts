@@ -293,9 +293,11 @@ const stateOfAttempt = (
     return { status: 'ordered', reason, attempt, runs, sinceMs: orderedAtMs };
   }
   const sinceMs = latestOrder.endedAtMs;
-  // All orders so far were withdrawn, so the target is queued again.
+  // All orders so far were withdrawn. Before its work, the target is queued again. After it, the target is half-way, and keeps its slot.
   if (attempt === 0 && next !== undefined)
-    return { status: 'waiting', reason: othersGoFirst, attempt, runs, sinceMs, next };
+    return phase.kind === 'work'
+      ? { status: 'waiting', reason: othersGoFirst, attempt, runs, sinceMs, next }
+      : { status: activeStatus, attempt, runs, sinceMs, next };
   const { outcome } = result;
   // The common case: a success with nothing to explain. In a dry run, `cause` describes what would change.
   if (isOk(outcome) && result.cause === undefined)

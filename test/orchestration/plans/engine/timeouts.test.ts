@@ -44,6 +44,21 @@ describe('time', () => {
   });
 
   test.each([
+    ['reboot', { reboot: { kind: 'reboot', backWithinMs: minuteMs } }],
+    ['check', { check: { work: { kind: 'command', command: 'healthy' }, tries: 1, trySleepMs: 0 } }],
+  ] as const)('a node keeps its slot if an election delays the start of its %s', (phase, keywords) => {
+    const model = start(stepOf('web', { ...keywords, concurrency: 1, maxFailures: 0 }));
+    expect(model.go()).toEqual(['web1/web.1']);
+    model.begin('web1/web.1');
+    model.end('web1/web.1');
+    expect(model.go()).toEqual([`web1/web.${phase}.1`]);
+    model.nowMs += 60 * minuteMs;
+    model.heardSinceMs = model.nowMs;
+    expect(model.go()).toEqual([`web1/web.${phase}.2`]);
+    expect(targetOf(model, 'web', 'web2')).toMatchObject({ status: 'waiting' });
+  });
+
+  test.each([
     ['machine', { kind: 'reboot', backWithinMs: 10_000 }],
     ['relay', { kind: 'restart' }],
   ] as const)('a noop restart of the %s gets the usual time to report its result', (_, work) => {
