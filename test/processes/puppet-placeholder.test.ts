@@ -232,7 +232,8 @@ describe.skipIf(!hasConcat)('placeholders', () => {
       recorded: `File.write('${node.path('calls')}', "#{value}\\n", mode: 'a'); Digest::MD5.hexdigest(value)`,
       banner: '"# #{value} id=#{SecureRandom.uuid}"',
       register: `File.write('${node.path('calls')}', "#{value}\\n", mode: 'a'); 'registered'`,
-      private_address: "(@known ||= value) == value ? '10.111.112.113' : '10.221.222.223'",
+      // Its octets have two digits, so by no chance does it share text with a placeholder.
+      private_address: "(@known ||= value) == value ? '10.11.12.13' : '10.21.22.23'",
       memoized:
         "(@known ||= value[1]) == value[1] ? 'constant_cached_text' : call_function('generate', *value)",
       declared:
