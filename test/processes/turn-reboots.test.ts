@@ -208,7 +208,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const script = exec('script', standIn('drain-and-boot'), '');
     const outdated = exec('outdated', standIn('outdated'), `creates => '${own('done')}'`);
     // Only this unrelated work lets the other node release the turn.
-    const other = exec('other', standIn('other', `touch ${own('done')}`), '');
+    const other = `class other { ${exec('other', standIn('other', `touch ${own('done')}`), '')} } include other\n`;
     const applied = apply(script + outdated + other + guard("Exec['script', 'outdated']"));
     await expect.poll(log).toBe('other\n');
     await expect.poll(async () => (await readNodeTurn(client, { node: 'db1', turn })).granted).toBeDefined();
