@@ -89,6 +89,7 @@ describe('a server with an empty data directory', () => {
     writeFileSync(at('server-1', 'data', 'notes.txt'), '');
     expect(starting).not.toThrow();
     haveData(at('server-1', 'data'));
+    writeFileSync(at('server-1', '._server.yaml'), Buffer.from([0, 5, 22, 7]));
     writeFileSync(at('server-1', 'server-2.yaml'), 'member: 2\ndata: "data" # on the first disk\n');
     expect(starting).not.toThrow();
     writeFileSync(at('server-1', 'server-2.yaml'), 'member: 2\ndata: data-2\n');

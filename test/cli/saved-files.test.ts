@@ -161,3 +161,21 @@ test.each(['ca/agents.pem', 'ca/agents.key', 'admin.yaml'])(
     expect(await run(['cert', 'web2'])).toMatchObject(succeeds);
   },
 );
+
+describe('a file in UTF-16 without a byte order mark', () => {
+  const saveWithoutMark = (name: string): void =>
+    writeFileSync(at(name), readFileSync(at(name), 'utf8'), 'utf16le');
+
+  test.each([
+    ['server-1/server.yaml', (file: string) => ['check-config', file]],
+    ['ca/agents.key', () => ['cert', 'web2', '--dir', cluster]],
+    ['agents/web1.pem', (file: string) => ['cert', 'list', file]],
+    ['agents/web1.pem', (file: string) => ['cert', 'renew', file, '--dir', cluster]],
+    ['agents/web1.key', (file: string) => ['plan', 'publish', 'patch', '--key', file]],
+  ])('is named with the remedy: %s', async (name, words) => {
+    saveWithoutMark(name);
+    const { code, stdout, stderr } = await runCommand(words(at(name)), { workingDirectory: cluster });
+    expect(code).not.toBe(0);
+    expect(stdout + stderr).toMatch(new RegExp(`${at(name)} is not UTF-8 text .*save it as UTF-8`));
+  });
+});

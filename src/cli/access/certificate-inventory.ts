@@ -4,7 +4,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { dirname, extname, join, resolve } from 'node:path';
 import { parseAllDocuments, visit } from 'yaml';
 import { alternativeNamesOf } from '../../lib/issuing/index.ts';
-import { readTextFile } from '../../lib/text/index.ts';
+import { EncodingError, readTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { CredentialFacts, PemCredential } from '../../lib/certificates/index.ts';
 import { credentialsIn } from '../../lib/certificates/index.ts';
@@ -97,6 +97,8 @@ const hasKnownExtension = (path: string): boolean =>
   credentialExtensions.has(extname(path)) || yamlExtensions.has(extname(path));
 
 const unreadable = (path: string, error: unknown): FuturestoreError => {
+  if (error instanceof EncodingError)
+    return new FuturestoreError('CONFIGURATION_INVALID', `${path} ${error.message}`);
   const why = error instanceof Error && 'code' in error ? String(error.code) : String(error);
   return new FuturestoreError(
     'CONFIGURATION_INVALID',

@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { readTextFile } from '../../lib/text/index.ts';
+import { EncodingError, readTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { certificateFacts, isIssuedBy, RevocationList, validityState } from '../../lib/certificates/index.ts';
 import { renewAuthority, renewLeaf, renewRevocationList } from '../../lib/issuing/index.ts';
@@ -64,7 +64,13 @@ const ownAuthorities = async (directory: string): Promise<OwnAuthority[]> => {
   return authorities;
 };
 
-const textOf = (file: string): string => readTextFile(file, { isLenient: true });
+const textOf = (file: string): string => {
+  try {
+    return readTextFile(file, { isLenient: true });
+  } catch (error) {
+    throw error instanceof EncodingError ? configurationError(`${file} ${error.message}`) : error;
+  }
+};
 
 /** Reads the certificate again, since it may just have been renewed. */
 const credentialsOf = async ({ file, keyFile }: OwnAuthority): Promise<Credentials> => {

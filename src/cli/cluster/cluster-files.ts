@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { chmod, mkdir, readdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import process from 'node:process';
-import { readTextFile } from '../../lib/text/index.ts';
+import { EncodingError, readTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Credentials } from '../../lib/issuing/index.ts';
 
@@ -35,6 +35,8 @@ export const readClusterFile = async (path: string): Promise<string> => {
   try {
     return readTextFile(path, { isLenient: true });
   } catch (error) {
+    if (error instanceof EncodingError)
+      throw new FuturestoreError('CONFIGURATION_INVALID', `${path} ${error.message}`);
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
       `cannot read ${path}: specify the directory that futurestore init created (with --dir, or with --authorities for a restore)`,

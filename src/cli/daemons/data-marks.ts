@@ -13,7 +13,7 @@
 import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import process from 'node:process';
-import { readTextFile } from '../../lib/text/index.ts';
+import { searchableTextOf } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 
@@ -83,7 +83,7 @@ const belongsToAnotherServer = (directory: string, ownFile: string): boolean => 
   const place = dirname(directory);
   const others = readdirSync(place).filter((name) => /\.ya?ml$/.test(name) && join(place, name) !== ownFile);
   return others.some((name) => {
-    const data = dataSettingLine.exec(readTextFile(join(place, name), { isLenient: true }))?.[1];
+    const data = dataSettingLine.exec(searchableTextOf(join(place, name)))?.[1];
     return data !== undefined && resolve(place, data) === directory;
   });
 };

@@ -1,7 +1,7 @@
 /** Finds the relay and the server that the doctor checks. */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { readTextFile } from '../../lib/text/index.ts';
+import { searchableTextOf } from '../../lib/text/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { relayProfilePath, socketVariable } from '../command/profile-places.ts';
@@ -33,8 +33,7 @@ export const mayExist = (file: string): boolean => {
 };
 
 /** Empty if the file does not exist. */
-export const optionalText = (file: string): string =>
-  mayExist(file) ? readTextFile(file, { isLenient: true }) : '';
+export const optionalText = (file: string): string => (mayExist(file) ? searchableTextOf(file) : '');
 
 /** Where the packages, or the units in systemd/, expect server.yaml. */
 const installedConfig = (root: string): string | undefined => {

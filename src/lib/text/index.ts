@@ -10,7 +10,7 @@ export {
   placeOfPath,
   readTokenText,
 } from './text-files.ts';
-export { readTextFile } from './read-text-file.ts';
+export { readTextFile, searchableTextOf } from './read-text-file.ts';
 export { cleanYaml, parseYaml, YamlError, type YamlFile } from './yaml-files.ts';
 export { amountOfBytes } from './amounts.ts';
 export { escapeForTerminal, withoutColours } from './visible.ts';

@@ -16,3 +16,9 @@ export const readTextFile = (path: string, { isLenient = false }: TextFileOption
   if (isLenient && !startsWithNul(withReplacements)) return withReplacements;
   throw new EncodingError(bytes);
 };
+
+/** For a search among files, which one that is not text must not end. Throws only the system's error. */
+export const searchableTextOf = (path: string): string => {
+  const bytes = readFileSync(path);
+  return decodeTextFile(bytes) ?? bytes.toString();
+};

@@ -209,6 +209,14 @@ describe('the plan patch', () => {
     expect((await plan(cluster, ['show', 'patch'])).stdout).toContain('timeout: 1h');
     rmSync(file);
   });
+
+  test('is listed beside a file that is not text', async () => {
+    const file = join(directory.path, 'orchestration', 'odd.yaml');
+    writeFileSync(file, 'steps: []\n', 'utf16le');
+    const { stdout } = await plan(new FakeCluster(nodes), ['show']);
+    rmSync(file);
+    expect(stdout).toMatch(/^odd +cannot be read: it is not UTF-8 text.*\npatch +Update/m);
+  });
 });
 
 test('plan check says what would happen, and begins nothing', async () => {

@@ -1,7 +1,7 @@
 /** Detects a file's kind from its content, even if the file has errors. */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { isDer } from '../../../lib/certificates/index.ts';
-import { decodeTextFile } from '../../../lib/text/index.ts';
+import { decodeTextFile, encodingProblem } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
 import { UsageError } from '../../command/exit-codes.ts';
 import type { FileKind } from './findings.ts';
@@ -97,5 +97,7 @@ export const recognise = (file: string): FileKind => {
   if (kind !== undefined) return kind;
   if (/^steps\s*:/m.test(text))
     throw new UsageError(`${file} is a plan: check it with futurestore plan check`);
+  if (bytes.includes(0) && decodeTextFile(bytes) === undefined)
+    throw new FuturestoreError('CONFIGURATION_INVALID', `${file} ${encodingProblem(bytes)}`);
   throw new UsageError(`cannot detect the kind of ${file}: specify it with --kind (${fileKinds.join(', ')})`);
 };
