@@ -49,7 +49,7 @@ export const compileStored = (
   holder: PlanHolder,
   context: PlanContext,
 ): CompiledStoredPlan => {
-  const compiled = compilePlan(storedSources(stored, holder), stored.plan, context);
+  const compiled = compilePlan(storedSources(stored, holder), stored.plan, { ...context, isStored: true });
   if (!compiled.ok && compiled.wanted.length > 0) {
     const problems = unavailableFactProblems(holder, compiled.wanted);
     return problems.length > 0 ? { problems } : { wanted: compiled.wanted };

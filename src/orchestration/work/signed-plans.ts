@@ -132,6 +132,7 @@ const stepProblem = (
     // The compiler needs no list of nodes, because the hook selects the targets.
     nodes: [],
     hooks: { select, selectForLoop },
+    isStored: true,
   });
   if (!compiled.ok) return `${planName} does not permit these values: ${compiled.problems[0]?.message ?? ''}`;
 

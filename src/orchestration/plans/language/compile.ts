@@ -24,6 +24,8 @@ export interface PlanContext {
   /** What selectors need beyond the node records: groups, classes, files and PuppetDB answers. */
   readonly further?: SelectorData;
   readonly hooks?: ReaderHooks;
+  /** The text is that of a schedule, or of a published or signed plan. It keeps the meaning that it had when it was stored. */
+  readonly isStored?: boolean;
 }
 
 export type CompiledPlan =
@@ -45,7 +47,7 @@ export type CompiledPlan =
 export const compilePlan = (
   sources: PlanSources,
   name: string,
-  { parameters, nodes, further, hooks }: PlanContext,
+  { parameters, nodes, further, hooks, isStored = false }: PlanContext,
 ): CompiledPlan => {
   const reader = new PlanReader(sources, nodes, further, hooks);
   const planArguments = { values: new Map(Object.entries(parameters)) };
@@ -61,6 +63,9 @@ export const compilePlan = (
   warnOfRollouts(items, rootPlan.lockstep, steps, isOffline ? nodesOfSelector : hooks?.nodesOf);
   // There are no errors, so all problems are warnings.
   const warnings = unique(reader.problems);
+  const hazards = isStored ? [] : warnings.filter(({ isHazard }) => isHazard === true);
+  if (hazards.length > 0)
+    return { ok: false, problems: hazards.map(({ isWarning: _, ...hazard }) => hazard), wanted };
   const { secrets } = reader;
   const { description, timeoutMs = defaultPlanTimeoutMs, file } = rootPlan;
   const plan: Plan = {

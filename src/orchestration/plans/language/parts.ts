@@ -142,7 +142,12 @@ export class YamlPart {
     this.#report(message, { isWarning: true });
   }
 
-  #report(message: string, kind: Pick<PlanProblem, 'isWarning' | 'isUnfitNode'>): void {
+  /** The message must end with the remedy, or with the spelling that confirms the author's intent. */
+  hazard(message: string): void {
+    this.#report(message, { isWarning: true, isHazard: true });
+  }
+
+  #report(message: string, kind: Pick<PlanProblem, 'isWarning' | 'isHazard' | 'isUnfitNode'>): void {
     if (this.value === alreadyReported) return;
     const { file, problems } = this.#source;
     const { line } = this;

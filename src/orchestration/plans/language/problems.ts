@@ -10,6 +10,8 @@ export interface PlanProblem {
   readonly message: string;
   /** The plan runs nevertheless. */
   readonly isWarning?: true;
+  /** The plan could run, but might do harm. That refuses new text, and is only a warning for stored text. */
+  readonly isHazard?: true;
   /** The step is valid, but a target's relay would refuse it. */
   readonly isUnfitNode?: true;
 }
