@@ -16,7 +16,6 @@ const files: Readonly<Record<string, string>> = {
   rollout: 'steps: [{ name: web, plan: update_one, for_each: { node: web* } }]',
   update_one: `
 parameters: { node: { type: TargetSpec } }
-lockstep: true
 steps:
   - { name: drain, command: drain $node, targets: lb1 }
   - { name: stop, command: systemctl stop shop, targets: $node }

@@ -1,6 +1,5 @@
 # Follows "Rolling restart" in the Elasticsearch documentation.
 description: Restart Elasticsearch with a new version, one node at a time
-lockstep: true
 parameters:
   version: { type: 'Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]' }
   nodes: { type: TargetSpec, default: es* }

@@ -1,5 +1,4 @@
 description: Restart one Elasticsearch node, without moving its shards
-lockstep: true
 parameters:
   node: { type: String }
   version: { type: String }

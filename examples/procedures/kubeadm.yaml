@@ -1,6 +1,5 @@
 # Follows "Upgrading kubeadm clusters" in the Kubernetes documentation.
 description: Upgrade Kubernetes, first the control plane and then one worker at a time
-lockstep: true
 parameters:
   version: { type: 'Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]' }
   first: { type: String, default: cp1, description: The control plane node that leads the upgrade }

@@ -1,5 +1,4 @@
 description: Upgrade the kubelet of one node
-lockstep: true
 parameters:
   node: { type: String }
   version: { type: String }

@@ -1,6 +1,5 @@
 # Follows plans/init.pp of EncoreTechnologies/puppet-patching.
 description: Patch one group of machines after the other
-lockstep: true
 parameters:
   first: { type: TargetSpec, default: test* }
   second: { type: TargetSpec, default: prod* }

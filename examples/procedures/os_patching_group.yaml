@@ -1,5 +1,4 @@
 description: Patch a group of machines, ten at a time
-lockstep: true
 parameters:
   nodes: { type: TargetSpec }
   reboot: { type: "Variant[Boolean, Enum['if_required']]" }

@@ -1,5 +1,4 @@
 description: Patch one machine. If that fails, it keeps its snapshot
-lockstep: true
 parameters:
   node: { type: String }
   reboot: { type: "Variant[Boolean, Enum['if_required']]" }

@@ -1,6 +1,5 @@
 # Follows update_pgcluster.yml of autobase.
 description: Update a Patroni cluster, the replicas first, and the leader after a switchover
-lockstep: true
 parameters:
   version: { type: 'Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]' }
   members: { type: TargetSpec, default: db* }

@@ -1,5 +1,4 @@
 description: Update one Patroni member, after a switchover if it is the leader
-lockstep: true
 parameters:
   node: { type: String }
   version: { type: String }

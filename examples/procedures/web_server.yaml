@@ -1,5 +1,4 @@
 description: Take one web server out of service, update it, and put it back
-lockstep: true
 parameters:
   node: { type: String }
   version: { type: String }

@@ -1,5 +1,4 @@
 description: Apply the database's and the web servers' classes together, then restart the web servers one at a time
-lockstep: true # each step waits for the steps above, unless its require says otherwise
 steps:
   - name: database
     targets: demo-db

@@ -1,5 +1,4 @@
 description: The web servers wait for the database's port, and then restart one at a time
-lockstep: true # each step waits for the steps above, unless its require says otherwise
 steps:
   - name: database
     targets: demo-db

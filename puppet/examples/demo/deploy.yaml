@@ -1,5 +1,4 @@
 description: Deploy a version to the web servers, once a release manager has approved it
-lockstep: true
 parameters:
   version:
     type: 'Pattern[/\A[0-9]+\.[0-9]+\z/]'

@@ -38,7 +38,7 @@ import {
 } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { UsageError } from '../command/exit-codes.ts';
+import { badOption, UsageError } from '../command/exit-codes.ts';
 import { escapeForTerminal } from '../command/output.ts';
 import { catalogIn } from './catalog-text.ts';
 import { classesOf } from './class-words.ts';
@@ -53,6 +53,7 @@ export interface NodeOptions extends ClientOptions {
   readonly outdated?: readonly string[];
   readonly beginWithin?: string;
   readonly concurrency?: string;
+  readonly maxFailures?: string;
   /** False with --no-wait. Absent for commands without that option. */
   readonly wait?: boolean;
 }
@@ -73,8 +74,22 @@ const runOnNodes = async (
   });
 };
 
-export const limitsOf = async ({ beginWithin, concurrency, timeout }: NodeOptions): Promise<WorkLimits> => ({
+const failureLimitOf = (text: string): NonNullable<WorkLimits['maxFailures']> => {
+  const [, digits, percentSign] = /^(\d{1,9})(%)?$/.exec(text) ?? [];
+  const number = Number(digits);
+  if (digits !== undefined && percentSign === undefined) return number;
+  if (number <= 100) return { percent: number };
+  throw badOption('--max-failures', text, 'not a number such as 2, or a percentage of the nodes such as 10%');
+};
+
+export const limitsOf = async ({
+  beginWithin,
+  concurrency,
+  maxFailures,
+  timeout,
+}: NodeOptions): Promise<WorkLimits> => ({
   ...(concurrency !== undefined && { concurrency: wholeNumber('--concurrency', concurrency, 1) }),
+  ...(maxFailures !== undefined && { maxFailures: failureLimitOf(maxFailures) }),
   ...(await optionalDuration('timeoutMs', '--timeout', timeout)),
   ...(await optionalDuration('beginWithinMs', '--begin-within', beginWithin)),
 });
@@ -288,8 +303,8 @@ const reboot = async (
     name: 'reboot',
     workFor: () => work,
     check: checkOf(options),
-    // With these defaults, a mistaken reboot of a whole cluster takes down only one node at a time.
-    limits: { concurrency: 1, maxFailures: 0, ...(await limitsOf(options)) },
+    // With this default, a mistaken reboot of a whole cluster takes down only one node at a time.
+    limits: { concurrency: 1, ...(await limitsOf(options)) },
     noop: noop === true,
   });
 };
@@ -366,6 +381,10 @@ export const withNodeOptions = (command: Command, canDetach = true): Command => 
       collectRepeated,
     )
     .option('--concurrency <n>', 'how many nodes work at the same time (default: all; 1 for reboot)')
+    .option(
+      '--max-failures <n>',
+      'with --concurrency: continue after this many failures, or a percentage (default: 0)',
+    )
     .option('--begin-within <duration>', 'how long to wait for an offline node to start (default: 10m)');
   return canDetach ? command.option('--no-wait', 'start the run, print its id and exit') : command;
 };

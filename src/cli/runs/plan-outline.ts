@@ -55,6 +55,7 @@ const nodesCell = (step: ListedStep): string => {
   const limits: string[] = [];
   if (concurrency < targets.length || isLoop(step)) limits.push(`${concurrency} at a time`);
   if (turn !== undefined) limits.push(`each holding turn ${turn.name}`);
+  if (step.leavesOutFailed === true) limits.push('except those that have failed above');
   const nodes =
     only.length === 0
       ? nodesText(targets)

@@ -11,7 +11,7 @@ export {
   readTokenText,
 } from './text-files.ts';
 export { readTextFile, searchableTextOf } from './read-text-file.ts';
-export { cleanYaml, parseYaml, YamlError, type YamlFile } from './yaml-files.ts';
+export { cleanYaml, parseYaml, withLastLine, YamlError, type YamlFile } from './yaml-files.ts';
 export { amountOfBytes } from './amounts.ts';
 export { escapeForTerminal, withoutColours } from './visible.ts';
 export { commandReboots, shellLineReboots } from './reboot-commands.ts';

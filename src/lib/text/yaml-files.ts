@@ -95,6 +95,35 @@ export const parseYaml = (source: string, readUnquoted?: ReadUnquoted): YamlFile
   };
 };
 
+/**
+ * Adds a line at the end of the top-level map of valid YAML, in block or flow style. No value and no line number changes. The line is a
+ * setting or a comment, and may end with a comment.
+ */
+export const withLastLine = (source: string, line: string): string => {
+  const lines = new LineCounter();
+  const text = cleanYaml(source);
+  const { contents } = parseDocument(text, { lineCounter: lines, keepSourceTokens: true });
+  const token = contents?.srcToken;
+  if (!isMap(contents) || (token?.type !== 'block-map' && token?.type !== 'flow-collection'))
+    throw new YamlError(['the file is not a map']);
+  // `cleanYaml` keeps lines and columns, but not offsets.
+  const insertAt = (offset: number, addition: string): string => {
+    const { line: row, col } = lines.linePos(offset);
+    const at = source.split('\n', row - 1).reduce((sum, { length }) => sum + length + 1, col - 1);
+    return source.slice(0, at) + addition + source.slice(at);
+  };
+  const [, valueEnd, nodeEnd] = contents.range;
+  if (token.type === 'block-map')
+    return insertAt(
+      text[nodeEnd - 1] === '\n' ? nodeEnd - 1 : nodeEnd,
+      `\n${' '.repeat(token.indent)}${line}`,
+    );
+  const hasTrailingComma =
+    token.items.length > contents.items.length &&
+    token.items.at(-1)?.start.some(({ type }) => type === 'comma') === true;
+  return insertAt(valueEnd - 1, `\n${hasTrailingComma || line.startsWith('#') ? ' ' : ', '}${line}\n`);
+};
+
 const replaceUnquotedValues = (document: Document.Parsed, readUnquoted: ReadUnquoted): void => {
   visit(document, {
     Scalar: (role, node) => {

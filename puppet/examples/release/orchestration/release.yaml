@@ -1,5 +1,4 @@
 description: Release a version of the shop, one web server at a time
-lockstep: true
 parameters:
   version: { type: String }
   last: { type: String, description: The version to roll back to if the new one fails }
@@ -9,7 +8,7 @@ steps:
     apply: shop::web
     parameters: { version: $version }
     targets: $web
-    concurrency: 1 # in lockstep, the first node that fails stops the others
+    concurrency: 1 # the first node that fails stops the others
     check: { apply: shop::healthy, tries: 3, try_sleep: 1s }
   - name: smoke
     apply: shop::smoke_test

@@ -1,5 +1,4 @@
 description: Roll the shop back to a version, one web server at a time
-lockstep: true
 parameters:
   version: { type: String }
   web: { type: TargetSpec }

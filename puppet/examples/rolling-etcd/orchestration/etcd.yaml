@@ -1,5 +1,4 @@
 description: Start an etcd cluster, or reconfigure it one member at a time
-lockstep: true
 parameters:
   quota: { type: String, description: How many bytes etcd may store }
   at_once: { type: Integer, default: 1, description: New members wait for each other and must start together }
@@ -9,4 +8,4 @@ steps:
     parameters: { quota: $quota }
     targets: etcd*
     concurrency: $at_once
-    check: etcd::healthy # in lockstep, a member that fails it stops the others
+    check: etcd::healthy # a member that fails it stops the others

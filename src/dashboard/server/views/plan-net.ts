@@ -180,15 +180,16 @@ const gatesOf = ({ require, after, when }: Step): readonly LaneGate[] => {
 };
 
 /** For example: `Starts when db is ok and backup has finished`. */
-const startText = ({ require, after, when, waitForAll = false }: Step): string => {
-  const where = waitForAll ? ' on all nodes' : '';
+const startText = ({ require, after, when, waitForAll = false, leavesOutFailed = false }: Step): string => {
+  const where = waitForAll && !leavesOutFailed ? ' on all nodes' : '';
+  const exception = leavesOutFailed ? ', except on the nodes that have failed above' : '';
   const clauses: string[] = [];
   if (require.length > 0)
     clauses.push(`${list.format(require)} ${require.length === 1 ? 'is' : 'are'} ok${where}`);
   if (after.length > 0)
     clauses.push(`${list.format(after)} ${after.length === 1 ? 'has' : 'have'} finished${where}`);
   clauses.push(...when.map(conditionText));
-  return clauses.length === 0 ? 'Starts with the run' : `Starts when ${list.format(clauses)}`;
+  return clauses.length === 0 ? 'Starts with the run' : `Starts when ${list.format(clauses)}${exception}`;
 };
 
 /** The words between the node and the step in an event, by the node's new status: `web1 failed in deploy`. */

@@ -1,6 +1,6 @@
 /** Collects what the servers need to compile a plan later: its files, and its tasks as the nodes have them. */
 import { decodeTextFile, escapeForTerminal } from '../../../lib/text/index.ts';
-import { knownTaskOf, noScripts } from '../../plans/index.ts';
+import { knownTaskOf, noScripts, withDefaults } from '../../plans/index.ts';
 import type {
   KnownNode,
   PlanSources,
@@ -10,6 +10,7 @@ import type {
   PlanHolder,
 } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
+import { InvalidPlanError } from '../errors.ts';
 import { askAnyNodeAboutTask } from '../work/asked-tasks.ts';
 import type { OpenedPlan } from './plan-source.ts';
 
@@ -44,12 +45,12 @@ const askNodeForTask = async (
 };
 
 /**
- * Calls `compile`, and returns its result with the files and tasks that it read.
+ * Calls `compile`, and returns its result with the files and tasks that it read. The copy states the defaults that it relies on.
  *
  * The compiler reads tasks synchronously, so it cannot wait for a node. The tasks that one attempt lacks are looked up afterwards, and
  * `compile` is called again, until an attempt needs no new task.
  */
-export const recordPlan = async <Result>(
+export const recordPlan = async <Result extends { readonly ok: boolean }>(
   context: OperationContext,
   recording: Recording,
   compile: (sources: PlanSources) => Promise<Result>,
@@ -89,5 +90,8 @@ export const recordPlan = async <Result>(
     files: Object.fromEntries(files),
     tasks: Object.fromEntries(tasks),
   };
-  return { stored, result };
+  if (!result.ok) return { stored, result };
+  const copy = withDefaults(stored);
+  if (typeof copy === 'string') throw new InvalidPlanError([copy]);
+  return { stored: copy, result };
 };

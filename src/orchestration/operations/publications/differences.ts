@@ -1,9 +1,9 @@
 /** What publishing a plan again would change. */
-import { jsonText } from '../../plans/index.ts';
+import { defaultsGained, filesAsWritten, jsonText } from '../../plans/index.ts';
 import type { Publication, TaskDescription } from '../../plans/index.ts';
 
 export interface Difference {
-  /** `plan NAME`, `task NAME`, `nodes`, `fixed parameters`, `queue`, `publisher` or `signature`. */
+  /** `plan NAME`, `task NAME`, `nodes`, `fixed parameters`, `queue`, `defaults`, `publisher` or `signature`. */
   readonly what: string;
   /** Each starts with `-` for what is published, or with `+` for what would be. */
   readonly lines: readonly string[];
@@ -86,12 +86,14 @@ const taskLines = ({ files, metadata, aliases = {}, sums }: TaskDescription): re
 /** Everything that affects a run, as lines by section (`Difference.what`). The publication's commit and time are omitted. */
 const contentOf = (publication: Publication | undefined): ReadonlyMap<string, readonly string[]> => {
   if (publication === undefined) return new Map();
-  const { nodes = [], fixed, beside, files, tasks } = publication;
+  const { nodes = [], fixed, beside, tasks } = publication;
   return new Map<string, readonly string[]>([
     ['nodes', nodes],
     ['fixed parameters', byName(fixed).map(([name, value]) => `${name}=${jsonText(value)}`)],
     ['queue', beside ? ['beside'] : []],
-    ...byName(files).map(([name, { text }]) => [`plan ${name}`, text.split('\n')] as const),
+    ...byName(filesAsWritten(publication)).map(
+      ([name, { text }]) => [`plan ${name}`, text.split('\n')] as const,
+    ),
     ...byName(tasks).map(([name, task]) => [`task ${name}`, taskLines(task)] as const),
   ]);
 };
@@ -100,7 +102,10 @@ export const differences = (before: Publication | undefined, after: Publication)
   const oldContent = contentOf(before);
   const newContent = contentOf(after);
   const sections = new Set([...newContent.keys(), ...oldContent.keys()]);
-  return [...sections]
-    .map((what) => ({ what, lines: changedLines(oldContent.get(what) ?? [], newContent.get(what) ?? []) }))
-    .filter(({ lines }) => lines.length > 0);
+  const changes = [...sections].map((what) => ({
+    what,
+    lines: changedLines(oldContent.get(what) ?? [], newContent.get(what) ?? []),
+  }));
+  const defaults = { what: 'defaults', lines: marked('+', before ? defaultsGained(before, after) : []) };
+  return [...changes, defaults].filter(({ lines }) => lines.length > 0);
 };

@@ -77,6 +77,7 @@ const termsOfStep = (step: Step): readonly string[] => {
   if (earlierSteps.length > 0) terms.push(`after ${earlierSteps.join(', ')}`);
   terms.push(...conditionsOf(step));
   for (const input of inputs) terms.push(`with ${input.parameter} from ${resultReferenceText(input)}`);
+  if (step.leavesOutFailed === true) terms.push('except on nodes that have failed above');
   const concurrency = concurrencyOf(step);
   if (concurrency < step.targets.length) terms.push(`${concurrency} at a time`);
   if (turn !== undefined) terms.push(`holding turn ${turn.name}`);

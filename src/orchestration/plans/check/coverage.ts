@@ -132,6 +132,7 @@ const stepFieldHandling: Readonly<Record<keyof Step, 'keep' | 'remove'>> = {
   iteration: 'keep',
   always: 'keep',
   keepsOrder: 'keep',
+  leavesOutFailed: 'keep',
   work: 'keep',
   targets: 'keep',
   require: 'keep',

@@ -12,8 +12,9 @@ import {
   advancesPerTarget,
   conditionHolds,
   isMetBy,
-  limitsOf,
+  maySpareNodes,
   needsOf,
+  toleratesFailures,
   voteOf,
   type StepEnd,
   type Vote,
@@ -23,8 +24,11 @@ import type { Condition, Step } from '../plan.ts';
 import type { Fact, NetBuilder, PlannedTransition } from './net-builder.ts';
 import { targetsOf, type Decision, type StepReport } from './step-report.ts';
 
-/** `open`: it may start. `closed`: a required step failed. `out`: its condition excludes it. */
-export type GateState = 'open' | 'closed' | 'out';
+/**
+ * `open`: it may start. `closed`: a required step failed. `out`: its condition excludes it. `spared`: a required step has succeeded without
+ * this target, which is skipped, but does not count as failed.
+ */
+export type GateState = 'open' | 'closed' | 'out' | 'spared';
 
 export interface Gate extends Decision<GateState> {
   /** `STEP` or `STEP/TARGET`: identifies this gate among the consumers of a fact. */
@@ -58,7 +62,8 @@ const yesUnlessAnyNo = (...answers: readonly string[]): string => yesOrNo(!answe
 const canBeExcluded = (step: Step): boolean => step.when.length > 0;
 
 /** Whether the step's gate can differ by target. A loop skips a node whose failure an earlier step has tolerated. */
-const hasGatesByNode = (step: Step): boolean => advancesPerTarget(step) || isLoop(step);
+const hasGatesByNode = (step: Step): boolean =>
+  advancesPerTarget(step) || isLoop(step) || step.leavesOutFailed === true;
 
 /** A loop starts and finishes as a whole, and a cleanup waits until the steps above have ended everywhere. */
 const waitsForWhole = (reader: Step, earlier: Step): boolean =>
@@ -70,7 +75,7 @@ const mustSucceedAsWhole = ({ report, ok }: StepNeed, reader: Step): boolean =>
 
 /** Whether a node's own outcome can close a gate that has waited for the whole step. */
 const hasOutcomeByNode = (need: StepNeed, reader: Step): boolean =>
-  need.ok && (!mustSucceedAsWhole(need, reader) || limitsOf(need.report.step).failuresMaxToSucceed > 0);
+  need.ok && (!mustSucceedAsWhole(need, reader) || maySpareNodes(need.report.step));
 
 /** Splits a need into one for the whole earlier step and one for the node's own outcome, where the `reader` has both. */
 const partsOf = (need: StepNeed, reader: Step, node: string | undefined): readonly StepNeed[] => {
@@ -106,6 +111,7 @@ export class Gates {
 
   /** The gate of one target or, without `target`, of the whole step. */
   gateOf(step: Step, target?: string): Gate {
+    if (step.leavesOutFailed === true && target !== undefined) return this.#sparingGateOf(step, target);
     // With a `node`, needs refer to that node's outcome in the earlier steps. Without one, they refer to those steps as a whole.
     const node = hasGatesByNode(step) ? target : undefined;
     // A sibling is a needed step with the same conditions. It is excluded exactly when this step is, so one fact about its outcome
@@ -133,6 +139,26 @@ export class Gates {
     };
   }
 
+  /** The gate of the whole step, and behind it the node's own outcomes in the required steps. */
+  #sparingGateOf(step: Step, node: string): Gate {
+    const whole = { ...this.gateOf(step), reader: `${step.name}/${node}` };
+    const [first, ...others] = this.#needsOf(step)
+      .filter(
+        ({ ok, report: { step: earlier } }) =>
+          ok && (canBeExcluded(earlier) || (maySpareNodes(earlier) && earlier.targets.includes(node))),
+      )
+      .map((need) => this.#needMetFact(need, node, step));
+    if (first === undefined) return whole;
+    return {
+      ...whole,
+      facts: [this.#conjunction(step, [first, ...others], node), ...whole.facts],
+      from: (own, ...answers) => {
+        const state = whole.from(...answers);
+        return state === 'open' && own === 'no' ? 'spared' : state;
+      },
+    };
+  }
+
   /** Whether the step's targets can start at different times, because each waits for its own part of an earlier step. */
   isPerTarget(step: Step): boolean {
     if (step.targets.length < 2 || !hasGatesByNode(step)) return false;
@@ -144,7 +170,7 @@ export class Gates {
     for (const need of this.#needsOf(step)) {
       const earlier = need.report.step;
       // A step's only target has the same outcome as the whole step, unless the step tolerates its failure.
-      const hasSingleOutcome = earlier.targets.length === 1 && limitsOf(earlier).failuresMaxToSucceed === 0;
+      const hasSingleOutcome = earlier.targets.length === 1 && !toleratesFailures(earlier);
       const isByNode = !waitsForWhole(reader, earlier) || hasOutcomeByNode(need, reader);
       if (isByNode && !hasSingleOutcome && earlier.targets.some((node) => nodes.has(node))) return true;
       // If the earlier step is excluded, its own needs apply instead.
@@ -228,8 +254,10 @@ export class Gates {
     const idPrefix = node === undefined ? step.name : `${step.name}/${node}`;
     const labels = { yes: `before ${step.name}: ok`, no: `before ${step.name}: not ok` };
     return facts.reduce((accumulated, next, index) => {
-      const fact = this.#builder.fact(`${idPrefix}/all before/${index}`, labels);
-      return this.#builder.derive(fact, [accumulated, next], yesUnlessAnyNo);
+      // The targets of a step that spares nodes share the facts about the whole step.
+      return this.#sharedFact(`${idPrefix}/all before/${index}`, labels, (fact) =>
+        this.#builder.derive(fact, [accumulated, next], yesUnlessAnyNo),
+      );
     });
   }
 

@@ -58,13 +58,49 @@ export class StepCounters {
       outputs.push([parts.declarePlace('targets left out'), 1]);
       return { inputs: [], outputs };
     }
+    outputs.push(...this.#countTokens(outcome));
+    return { inputs: isSuccess(outcome) ? [] : this.#notFailedTokens(1), outputs };
+  }
+
+  /** A target whose failure an earlier step has tolerated is counted later, by `addSparedTransitions`. */
+  arcsForSpared(node: string): Pick<PlannedTransition, 'inputs' | 'outputs'> {
+    const parts = this.#parts;
+    return {
+      inputs: [],
+      outputs: [...parts.targetOutcomeOutputs(node, 'skipped'), [parts.declarePlace('spared'), 1]],
+    };
+  }
+
+  /** A spared target counts like an unchanged one, as soon as another target has been counted. If all are spared, the step fails. */
+  addSparedTransitions(leftoverTokens: readonly Tokens[]): void {
+    const parts = this.#parts;
+    const spared = parts.declarePlace('spared');
+    for (const other of new Set([this.#counterOf('ok'), this.#counterOf('failed')]))
+      parts.builder.addTransition({
+        id: parts.id('spared beside', other),
+        name: `${parts.step.name} continues without a node`,
+        event: silentEvent,
+        inputs: [[spared, 1]],
+        needs: [[parts.declarePlace(other), 1]],
+        outputs: this.#countTokens('unchanged'),
+      });
+    parts.builder.addTransition({
+      id: parts.id('all spared'),
+      name: `${parts.step.name} has no node left`,
+      event: silentEvent,
+      inputs: [[spared, parts.targets.length], ...leftoverTokens],
+      outputs: parts.allSparedOutputs,
+    });
+  }
+
+  #countTokens(outcome: TargetOutcome): readonly Tokens[] {
+    const parts = this.#parts;
+    const tokens: Tokens[] = [];
     for (const { question, yesOutcome } of anyTargetQuestions) {
       const answer = outcome === yesOutcome ? 'yes' : 'no';
-      if (parts.isAsked(question)) outputs.push([parts.declarePlace(`${question}: ${answer}`), 1]);
+      if (parts.isAsked(question)) tokens.push([parts.declarePlace(`${question}: ${answer}`), 1]);
     }
-    const inputs = isSuccess(outcome) ? [] : this.#notFailedTokens(1);
-    outputs.push([parts.declarePlace(this.#counterOf(outcome)), 1]);
-    return { inputs, outputs };
+    return [...tokens, [parts.declarePlace(this.#counterOf(outcome)), 1]];
   }
 
   get #countsFailures(): boolean {

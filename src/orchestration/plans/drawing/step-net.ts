@@ -24,6 +24,7 @@ const effectOfGate = {
   closed: 'skipped',
   /** The step's `when` condition is false. */
   out: 'left out',
+  spared: 'skipped',
 } as const;
 
 /** The arcs of a transition that finishes a target, apart from the one that consumes its running token. */
@@ -101,14 +102,20 @@ export class StepNet {
     const parts = this.#parts;
     const effect = effectOfGate[state];
     const transition = {
-      id: parts.id(effect),
+      id: parts.id(state === 'spared' ? state : effect),
       name: `${parts.step.name} ${effect}`,
       event: { kind: 'step', what: effect, step: parts.step.name },
       inputs: [],
     } as const;
     if (effect === 'begins') return { ...transition, outputs: this.#stepStartTokens() };
     const targetOutputs = parts.targets.flatMap((node) => parts.targetOutcomeOutputs(node, effect));
-    return { ...transition, outputs: [...targetOutputs, ...parts.stepOutcomeOutputs(effect)] };
+    return {
+      ...transition,
+      outputs: [
+        ...targetOutputs,
+        ...(state === 'spared' ? parts.allSparedOutputs : parts.stepOutcomeOutputs(effect)),
+      ],
+    };
   }
 
   /** The tokens that start a step with a shared gate. As many targets as allowed start at once, so no slot is free. */
@@ -134,6 +141,7 @@ export class StepNet {
       ...this.#counters.initialTokens(),
     ];
     if (step.when.length > 0) this.#counters.addLeftOutTransition(initialTokens);
+    if (step.leavesOutFailed === true) this.#counters.addSparedTransitions(initialTokens);
     return initialTokens;
   }
 
@@ -145,7 +153,9 @@ export class StepNet {
         earlierTargetsMax: parts.targets.length - 1,
         extraOutputs: [],
       });
-    const transition = parts.targetTransition(node, effect, this.#counters.arcsFor(node, effect));
+    const arcs =
+      state === 'spared' ? this.#counters.arcsForSpared(node) : this.#counters.arcsFor(node, effect);
+    const transition = parts.targetTransition(node, effect, arcs);
     return [{ ...transition, id: parts.id(node, 'before', effect) }];
   }
 

@@ -109,6 +109,14 @@ export class StepParts {
     return [...this.#outputsFor(answer), ...this.planEndTokens];
   }
 
+  /** The outputs for a step that has lost all its targets, which no `max_failures` tolerates. */
+  get allSparedOutputs(): readonly Output[] {
+    return [
+      ...this.#outputsFor((question) => answerTo(question, toStepEnd('skipped'))),
+      ...this.planEndTokens,
+    ];
+  }
+
   /** The output that answers one question about the whole step. */
   answerOutputs(question: Question, value: 'yes' | 'no'): readonly Output[] {
     const fact = this.#report.factIfAsked(question);

@@ -1,5 +1,4 @@
 /** The state of one node's pass through a loop's sub-plan (`../loops.ts`): that of its steps, and their sum as a target of the loop. */
-import { isOk } from '../orders/order.ts';
 import { parseStepName } from '../loops.ts';
 import { wasStoppedFor } from './cleanups.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
@@ -7,7 +6,14 @@ import { wasNeverBegun } from './order-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
 import { isUncaughtFailure } from './rules.ts';
 import type { StepState } from './step-state.ts';
-import { isActive, isTouched, noTargets, TargetStates, type TargetState } from './target-state.ts';
+import {
+  countsAsFailed,
+  isActive,
+  isTouched,
+  noTargets,
+  TargetStates,
+  type TargetState,
+} from './target-state.ts';
 import { unchangedState } from './unstarted-targets.ts';
 import * as words from './words.ts';
 
@@ -81,7 +87,7 @@ export const iterationState = (
 const isCertainToFail = ({ step, targets, outcome, isExcluded, mayBeExcluded }: StepState): boolean => {
   if (outcome !== undefined)
     return mayBeExcluded !== true && isUncaughtFailure(step, { outcome, isExcluded });
-  const failed = targets.list.filter((target) => target.outcome !== undefined && !isOk(target.outcome));
+  const failed = targets.list.filter(countsAsFailed);
   return !step.catchErrors && failed.length > (step.maxFailures ?? 0);
 };
 

@@ -5,7 +5,6 @@
  * the window has closed, because it may be out of service. Any other node must be admitted, in order. Only orders count, so that every
  * leader finds the same nodes inside, and an approval that is given in advance lets no node overtake.
  */
-import { isOk } from '../orders/order.ts';
 import { stopOfLoop } from './cleanups.ts';
 import type { StateFacts } from './facts.ts';
 import { passedOverNodes, type PassedOver } from './passed-over.ts';
@@ -14,7 +13,7 @@ import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
 import { admissionOf } from './rules.ts';
 import type { LoopProgress, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
-import { TargetStates, type TargetState } from './target-state.ts';
+import { countsAsFailed, TargetStates, type TargetState } from './target-state.ts';
 import {
   aboutToStart,
   finalStateWithoutOrder,
@@ -58,7 +57,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   const counts = { running: 0, failed: 0 };
   const settle = ({ index }: PreparedIteration, state: TargetState): void => {
     states[index] = state;
-    if (state.outcome !== undefined && !isOk(state.outcome)) counts.failed += 1;
+    if (countsAsFailed(state)) counts.failed += 1;
   };
   const include = (iteration: PreparedIteration, state: IterationState): void => {
     evaluated[iteration.index] = state;

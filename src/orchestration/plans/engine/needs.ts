@@ -7,7 +7,7 @@
  * keep its own need for A in order to wait for web2.
  */
 import type { Step } from '../plan.ts';
-import { advancesPerTarget, limitsOf, needsOf, type Need } from './rules.ts';
+import { advancesPerTarget, needsOf, toleratesFailures, type Need } from './rules.ts';
 
 /** Whether an earlier step must have succeeded (`ok`), or merely have finished (`ended`). */
 type NeedKind = 'ok' | 'ended';
@@ -27,8 +27,6 @@ const targetsAreWithin = ({ targets }: Targeting, other: Targeting): boolean => 
 /** Whether each target of `step` has to go through `intermediate` on its own, and so has already waited there for that step's needs. */
 const eachTargetPassesThrough = (step: Targeting, intermediate: Step): boolean =>
   advancesPerTarget(step) && advancesPerTarget(intermediate) && targetsAreWithin(step, intermediate);
-
-const toleratesFailures = (step: Step): boolean => limitsOf(step).failuresMaxToSucceed > 0;
 
 /** Whether the success of `step` proves that `dependency` has finished on all of its targets, with no tolerated failure. */
 const waitsForAllOf = (step: Step, dependency: Step): boolean => {
@@ -67,6 +65,8 @@ const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, S
       const isAlreadyImplied = implied.get(name) === 'ok';
       if (dependency === undefined || isAlreadyImplied) continue;
       if (isBypassedOnResume(intermediate, dependency)) continue;
+      // A target that looks at its own outcomes must see that it was left out there.
+      if (dependency.leavesOutFailed === true && advancesPerTarget(step)) continue;
       const isPathSafe = stepsToCheck.every((between) => waitsForAllOf(between, dependency));
       if (!isPathSafe) continue;
       implied.set(name, ok ? 'ok' : 'ended');

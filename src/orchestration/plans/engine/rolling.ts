@@ -17,7 +17,7 @@ import { type Work } from '../orders/work.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
 import { wasNeverBegun } from './order-state.ts';
 import { concurrencyOf } from './rules.ts';
-import type { TargetState } from './target-state.ts';
+import { countsAsFailed, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
 
 /** Larger steps do not check every member before each start, because the number of such orders grows quadratically. */
@@ -219,9 +219,9 @@ interface Member {
 }
 
 const healthOf = (facts: StateFacts, step: Step, member: Member): Health => {
-  const { outcome, attempt, reason = '', neverBegun } = member.state;
-  const hasFailedOrBeenSkipped = outcome !== undefined && !isOk(outcome);
-  if (hasFailedOrBeenSkipped) {
+  const { attempt, reason = '', neverBegun } = member.state;
+  // A member that is left out may well be in service, or not, so it is probed like one that has yet to start.
+  if (countsAsFailed(member.state)) {
     // With a turn and no `maxFailures`, a member whose work has failed keeps that turn, which already holds the others back, so it is not
     // also counted as down.
     const reliesOnTurn = step.turn !== undefined && step.maxFailures === undefined;

@@ -233,6 +233,16 @@ const largestWhere = (count: number, holdsFor: (number: number) => boolean): num
   return most;
 };
 
+export const toleratesFailures = (step: Step): boolean => limitsOf(step).failuresMaxToSucceed > 0;
+
+/** Whether the step can succeed without one of its nodes. */
+export const maySpareNodes = (step: Step): boolean =>
+  toleratesFailures(step) || step.leavesOutFailed === true;
+
+/** A limit that is given as a share of the targets. */
+export const percentOf = (percent: number, targetCount: number): number =>
+  Math.floor((percent * targetCount) / 100);
+
 /** Whether the step's outcome is a failure that nothing catches. Inside a loop, it is a failure of that node. */
 export const isUncaughtFailure = ({ catchErrors }: Step, { outcome, isExcluded }: StepEnd): boolean =>
   !isOk(outcome) && !isExcluded && !catchErrors;

@@ -10,6 +10,7 @@ import { tallyText } from '../approvals/tally.ts';
 import { isOk, type Outcome } from '../orders/order.ts';
 import { isLoop } from '../loops.ts';
 import { isNodeWork, type Condition, type Step } from '../plan.ts';
+import { isAdHoc } from '../runs/run-title.ts';
 import { halfWayStop, stoppedBy, wasKeptBackByQueue, whySubPlanNeverStarted } from './cleanups.ts';
 import type { RunFacts, StateFacts, Stop } from './facts.ts';
 import { excludedLoop, loopProgress } from './loop-progress.ts';
@@ -153,7 +154,8 @@ const stepStateOf = (
       ...progressWithoutTargets(facts, step, gates.inQueue(gates.of())),
     };
   // A loop waits for the earlier steps as a whole, so that its nodes start in order. It skips a node whose failure they have tolerated.
-  const stateOfNode = (node: string): TargetState | undefined => stateAt(gates.inQueue(gates.of(node), node));
+  const stateOfNode = (node: string): TargetState | undefined =>
+    leftOutState(step, gates, node) ?? stateAt(gates.inQueue(gates.of(node), node));
   return {
     ...state,
     ...loopProgress(facts, prepared, { stateAtGate: stateAt(gates.of()), stateOfNode, earlier, statesOf }),
@@ -175,6 +177,13 @@ const cleanupGate = ({ stop }: StateFacts, step: Step, needs: readonly ResolvedN
 const stateAt = (gate: Gate): TargetState | undefined => {
   if (gate.kind === 'open') return undefined;
   return gate.kind === 'waits' ? gate.state : skippedState(gate.reason);
+};
+
+/** The state of a node without which a required step has succeeded, if the step leaves such nodes out. */
+const leftOutState = ({ leavesOutFailed }: Step, gates: Gates, node: string): TargetState | undefined => {
+  if (leavesOutFailed !== true || gates.of().kind !== 'open') return undefined;
+  const gate = gates.of(node);
+  return gate.kind === 'closed' ? { ...skippedState(gate.reason), isLeftOut: true } : undefined;
 };
 
 /** Looks up the needed steps, and replaces each excluded one with its own needs. */
@@ -394,12 +403,16 @@ const workProgress = (
   const targets = targetsBeforeAdmission(facts, prepared, gates, earlier);
   const admission = new TargetAdmission(facts, prepared, earlier, targets);
   const { states, hasQueue, probes, unclaimed } = admission.admitAll();
+  // `--max-failures` only says when to stop. A command that has failed on a node must not exit with 0.
+  const judged = isAdHoc(facts.run.plan)
+    ? { ...prepared, step: { ...prepared.step, maxFailures: 0 } }
+    : prepared;
   return {
     targets: new TargetStates(prepared, states),
     hasQueue: hasQueue || othersWaitForTurn(facts, prepared.step),
     probes,
     unclaimed,
-    ...summarizeStep(prepared, states),
+    ...summarizeStep(judged, states),
   };
 };
 
@@ -430,6 +443,8 @@ const targetsBeforeAdmission = (
       return { ...state, reason: words.withAdvice(state.reason ?? '', advice) };
     }
 
+    const leftOut = leftOutState(step, gates, node);
+    if (leftOut !== undefined) return leftOut;
     const gate = gates.inQueue(advancesPerTarget(step) ? gates.of(node) : gates.of(), node);
     if (gate.kind === 'closed') {
       // A skipped target also counts towards the step's failure limit.

@@ -2,7 +2,7 @@
 import { isOk, type Outcome } from '../orders/order.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import { outcomeOfStep } from './rules.ts';
-import type { TargetState } from './target-state.ts';
+import { countsAsFailed, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
 
 interface StepSummary {
@@ -28,7 +28,7 @@ export const summarizeStep = (
     hasStarted ||= attempt > 0;
     if (outcome === undefined) hasEnded = false;
     else if (isOk(outcome)) hasChanged ||= outcome === 'changed';
-    else {
+    else if (state.isLeftOut !== true) {
       bad.set(outcome, (bad.get(outcome) ?? 0) + 1);
       if (outcome !== 'skipped') failures.push({ node: step.targets[index] ?? '', reason });
     }
@@ -38,12 +38,13 @@ export const summarizeStep = (
     const reason = states[0]?.reason;
     return hasStarted || reason === undefined ? { hasStarted } : { hasStarted, reason };
   }
-  const outcome = outcomeOfStep(step, { hasChanged, bad });
+  const hasLostAllNodes = states.length > 0 && states.every(({ isLeftOut }) => isLeftOut);
+  const outcome = hasLostAllNodes ? 'skipped' : outcomeOfStep(step, { hasChanged, bad });
   if (isOk(outcome)) return { hasStarted, outcome };
   const [first, ...others] = failures;
   // If targets were only skipped, their reason already names the failure that caused it.
   if (first === undefined)
-    return { hasStarted, outcome, reason: states.find((one) => one.outcome === 'skipped')?.reason ?? '' };
+    return { hasStarted, outcome, reason: (states.find(countsAsFailed) ?? states[0])?.reason ?? '' };
   const counts = { skipped: bad.get('skipped') ?? 0, targets: step.targets.length };
   return { hasStarted, outcome, reason: words.failedOn(outcome, { first, others, ...counts }) };
 };

@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import type { Step } from '../plan.ts';
+import { isAdHoc } from '../runs/run-title.ts';
 import type { StateFacts } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import { isRolling, RollingMembers, type Probe, type UnclaimedOrder } from './rolling.ts';
@@ -50,6 +51,8 @@ interface AdmissionResult {
   readonly unclaimed: readonly UnclaimedOrder[] | undefined;
 }
 
+const maxFailuresAdvice = 'raise --max-failures to continue after failures';
+
 /** An instance serves one call of `admitAll`. */
 export class TargetAdmission {
   readonly #facts: StateFacts;
@@ -82,7 +85,12 @@ export class TargetAdmission {
     this.#earlier = earlier;
     this.#targets = targets;
     this.#running = running;
-    this.#admission = admissionOf(step, { running, failed }, facts.window);
+    const admission = admissionOf(step, { running, failed }, facts.window);
+    const namesOption =
+      admission.kind === 'never' && failed > (step.maxFailures ?? Infinity) && isAdHoc(facts.run.plan);
+    this.#admission = namesOption
+      ? { ...admission, reason: `${admission.reason}: ${maxFailuresAdvice}` }
+      : admission;
     this.#blockedState = stateWhenBlocked(this.#admission);
     const unfinishedCount = newTargets.length + withdrawn.length + running;
     const checksHealth = isRolling(step) && !facts.run.noop && unfinishedCount > 0;

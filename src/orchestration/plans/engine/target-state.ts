@@ -58,6 +58,8 @@ export interface TargetState {
   readonly isInterrupted?: true;
   /** It is `unchanged` without an order, because one of the step's comparisons is false. */
   readonly isUnselected?: true;
+  /** It is `skipped` because an earlier step has tolerated its failure, which does not count against this step's `maxFailures`. */
+  readonly isLeftOut?: true;
 }
 
 interface NextOrder {
@@ -107,6 +109,10 @@ interface Target {
 export const isActive = ({ outcome, attempt, next, turn, awaitsMembers }: TargetState): boolean =>
   outcome === undefined &&
   (attempt > 0 || next !== undefined || turn !== undefined || awaitsMembers === true);
+
+/** Whether the target counts against its step's `maxFailures`. */
+export const countsAsFailed = ({ outcome, isLeftOut }: TargetState): boolean =>
+  outcome !== undefined && !isOk(outcome) && isLeftOut !== true;
 
 /** Whether work may have begun for the target in this run. */
 export const isTouched = ({ attempt, isUntouched }: TargetState): boolean =>

@@ -5,6 +5,7 @@ import { hasUsableName } from '../engine/prepared-run.ts';
 import { stepsWithLoopsMax } from '../loops.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
 import type { Plan, Step } from '../plan.ts';
+import { declaresDefaults } from '../published/stored-defaults.ts';
 import { writePlanRun } from '../records/plans.ts';
 import type { TaskValues } from '../tasks/task-values.ts';
 import { flatten } from './flatten.ts';
@@ -51,8 +52,11 @@ export const compilePlan = (
 ): CompiledPlan => {
   const reader = new PlanReader(sources, nodes, further, hooks);
   const planArguments = { values: new Map(Object.entries(parameters)) };
-  const rootPlan = reader.readPlan(name, planArguments, /* enclosing plans */ []);
-  const items = withLockstep(rootPlan?.items ?? [], rootPlan?.lockstep);
+  const written = reader.readPlan(name, planArguments, /* enclosing plans */ []);
+  const hasDefaults = !isStored || declaresDefaults(sources.read(name));
+  const isLockstep = written?.lockstep ?? hasDefaults;
+  const rootPlan = written && { ...written, lockstep: isLockstep };
+  const items = withLockstep(rootPlan?.items ?? [], { isLockstep, leavesOutFailed: hasDefaults });
   // Replaces sub-plans with their steps.
   const steps = flatten(items);
   const errors = reader.problems.filter(({ isWarning }) => isWarning !== true);

@@ -9,6 +9,7 @@
  */
 import type { Needs } from '../engine/needs.ts';
 import { minimalNeeds } from '../engine/needs.ts';
+import { toleratesFailures } from '../engine/rules.ts';
 import { nameInIteration } from '../loops.ts';
 import type { Condition, Iteration, Step, ValuePath } from '../plan.ts';
 import { needsAfterFailure } from './lockstep.ts';
@@ -33,6 +34,8 @@ interface Scope {
   /** Inside a loop. Its node is put after step names. */
   readonly iteration?: Iteration;
   readonly needs: Needs;
+  /** The steps that tolerate failures, among those on whose success the item relies, directly or through others. */
+  readonly tolerant: ReadonlySet<Step>;
   readonly when: readonly Condition[];
   readonly noop: boolean;
   readonly always: boolean;
@@ -100,6 +103,7 @@ const catchesErrors = (item: Item): boolean =>
 const topLevel: Scope = {
   prefix: '',
   needs: new Map(),
+  tolerant: new Set(),
   when: [],
   noop: false,
   always: false,
@@ -121,14 +125,32 @@ const scopeInside = (name: string, { noop, timeoutMs = Infinity }: SubPlan, scop
 const iterationsOf = (name: string, { draft, groups }: Loop, scope: Scope): readonly Step[] =>
   groups.flatMap((group, index) => {
     const iteration = { loop: fullName(name, scope), node: draft.targets[index] ?? '' };
-    const outerScope = { ...scope, iteration, needs: new Map(), when: [], catchErrors: false };
+    const outerScope = {
+      ...scope,
+      iteration,
+      needs: new Map(),
+      tolerant: topLevel.tolerant,
+      when: [],
+      catchErrors: false,
+    };
     return flatten(group.items, scopeInside(name, group, outerScope));
   });
+
+/** The steps in which the step can lose a node. */
+const stepsThatLeaveOut = ({ leavesOutFailed, targets }: StepDraft, scope: Scope): readonly string[] => {
+  if (leavesOutFailed !== true || scope.always || scope.tolerant.size === 0) return [];
+  const nodes = new Set(targets);
+  return [...scope.tolerant].flatMap((step) =>
+    step.targets.some((node) => nodes.has(node)) ? step.name : [],
+  );
+};
 
 /** Each step comes after those that it needs. */
 export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): readonly Step[] => {
   const steps = new Map<string, Step>();
   const iterationsByLoop = new Map<string, readonly Step[]>();
+  /** By step: its `Scope.tolerant`, with the step itself if it tolerates failures. */
+  const tolerantUpTo = new Map<string, readonly Step[]>();
 
   /** Adds the steps of one plan or sub-plan, and returns their combined block. */
   const addPlan = (items: readonly Item[], outerScope: Scope): Block => {
@@ -148,12 +170,25 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
       const tested = failures.flatMap((name) => blocksForWhen.get(name)?.steps ?? []);
       return mergeNeeds([needsAfterFailure(needs, tested, steps), needsFor(item.valueSources)]);
     };
+    // A rollback is for all nodes, unless it asks for a step's success, as with `when: [drain.ok, deploy.failed]`.
+    const tolerantAbove = (item: Item): readonly Step[] => {
+      const isForAnyFailure = (item.lockstep?.failures.length ?? 0) > 0 && item.require === undefined;
+      const required = needsFor(isForAnyFailure ? item.valueSources : prerequisitesOf(item, items));
+      const tested = item.when.flatMap(({ step, is }) => {
+        const { steps: all, critical } = blocksForRequire.get(step) ?? emptyBlock;
+        const provesSuccess = is === 'ok' || (all.length === 1 && (is === 'changed' || is === 'unchanged'));
+        return provesSuccess ? critical : [];
+      });
+      const succeeded = [...tested, ...[...required].flatMap(([name, need]) => (need === 'ok' ? name : []))];
+      return succeeded.flatMap((name) => tolerantUpTo.get(name) ?? []);
+    };
     for (const item of items) {
       const ownNeeds = ownNeedsOf(item);
       const when = item.when.map(({ step, is }) => conditionOn(blocksForWhen.get(step) ?? emptyBlock, is));
       const scope = {
         ...outerScope,
         needs: mergeNeeds([outerScope.needs, ownNeeds]),
+        tolerant: new Set([...outerScope.tolerant, ...tolerantAbove(item)]),
         when: [...outerScope.when, ...when],
         always: outerScope.always || item.always === true,
         catchErrors: outerScope.catchErrors || catchesErrors(item),
@@ -186,16 +221,20 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
       ...(only.length > 0 && { only: withPrefix(only) }),
       ...(draft.values !== undefined && { values: withPrefix(draft.values) }),
     };
+    // The engine leaves out a node only for the steps that are required directly.
+    const leftOutBy = stepsThatLeaveOut(draft, scope);
+    const { leavesOutFailed: _, ...fields } = draft;
     // Omits the needs that other needs imply.
     const dependencies = minimalNeeds(
-      scope.needs,
+      mergeNeeds([scope.needs, new Map(leftOutBy.map((other) => [other, 'ok']))]),
       { ...draft, ...resultReferences, always: scope.always },
       steps,
     );
-    steps.set(name, {
+    const step: Step = {
       name,
       ...(scope.iteration && { iteration: scope.iteration }),
-      ...draft,
+      ...fields,
+      ...(leftOutBy.length > 0 && { leavesOutFailed: true }),
       // A resumed run does the work again that needs the cleanup.
       ...(scope.always && { always: true, repeatOnResume: true }),
       ...dependencies,
@@ -204,7 +243,9 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
       timeoutMs: Math.min(scope.timeoutMs, draft.timeoutMs),
       noop: scope.noop || draft.noop,
       catchErrors: scope.catchErrors,
-    });
+    };
+    steps.set(name, step);
+    tolerantUpTo.set(name, [...scope.tolerant, ...(toleratesFailures(step) ? [step] : [])]);
     return blockOfStep(name);
   };
 

@@ -1,13 +1,16 @@
 /**
- * Implements `lockstep: true` by filling in each step's `waitForAll`, needs, `maxFailures` and `keepsOrder`. The engine knows only those.
+ * Implements lockstep by filling in each step's `waitForAll`, needs, `maxFailures`, `keepsOrder` and `leavesOutFailed`. The engine knows
+ * only those.
  *
  * An `Item` is one entry in a list of steps. `Needs` map the name of an earlier step to whether it must be `ok`, or merely have `ended`.
  */
 import type { Needs } from '../engine/needs.ts';
+import { takesMembersDown } from '../engine/rolling.ts';
 import { concurrencyOf } from '../engine/rules.ts';
 import type { Step } from '../plan.ts';
 import { isSkipped, prerequisitesOf, sortedByDependencies } from './outline.ts';
 import type { Item, SubPlan } from './outline.ts';
+import type { StepDraft } from './step.ts';
 
 interface Pace {
   /** The plan's own `lockstep`, or else that of the plan that includes it. */
@@ -16,11 +19,15 @@ interface Pace {
   readonly startsInLockstep: boolean;
   /** The plan is part of a cleanup. */
   readonly isCleanup: boolean;
+  /** False only for stored text from before lockstep left out the nodes whose failure was tolerated. */
+  readonly leavesOutFailed: boolean;
 }
 
 /** Fills in what `lockstep` implies for a plan's items and those of its sub-plans. A step's own keywords win. */
-export const withLockstep = (items: readonly Item[], lockstep: boolean | undefined): readonly Item[] =>
-  withPace(items, { isLockstep: lockstep === true, startsInLockstep: false, isCleanup: false });
+export const withLockstep = (
+  items: readonly Item[],
+  root: Pick<Pace, 'isLockstep' | 'leavesOutFailed'>,
+): readonly Item[] => withPace(items, { ...root, startsInLockstep: false, isCleanup: false });
 
 const withPace = (items: readonly Item[], pace: Pace): readonly Item[] => {
   const { isLockstep, startsInLockstep } = pace;
@@ -29,7 +36,7 @@ const withPace = (items: readonly Item[], pace: Pace): readonly Item[] => {
   for (const item of items.toSorted((a, b) => a.index - b.index)) {
     const waitsForAll = isLockstep || (startsInLockstep && isFirst(item, items));
     const isCleanup = pace.isCleanup || item.always === true;
-    const content = contentWithPace(item, { isLockstep, startsInLockstep: waitsForAll, isCleanup });
+    const content = contentWithPace(item, { ...pace, startsInLockstep: waitsForAll, isCleanup });
     paced.push({
       ...item,
       ...(content !== undefined && { content }),
@@ -52,19 +59,16 @@ const contentWithPace = ({ content, part }: Item, pace: Pace): Item['content'] =
     items: withPace(group.items, { ...pace, isCleanup, isLockstep: group.lockstep ?? pace.isLockstep }),
   });
   if (content?.kind === 'plan') return { ...content, group: groupWithPace(content.group, pace.isCleanup) };
+  const waitsForAll = pace.startsInLockstep && part.field('wait_for_all') === undefined;
+  // `flatten` keeps this field only in the steps that can lose a node.
+  const leftOut = waitsForAll && pace.leavesOutFailed && { leavesOutFailed: true };
   if (content?.kind === 'loop') {
     // A loop takes nodes out of service, so it keeps its limits even as a cleanup.
     const groups = content.loop.groups.map((group) => groupWithPace(group, false));
-    return { ...content, loop: { ...content.loop, groups } };
+    return { ...content, loop: { draft: { ...content.loop.draft, ...leftOut }, groups } };
   }
   if (content?.kind !== 'step' || content.draft.targets.length === 0) return content;
   const { draft } = content;
-  const waitsForAll = pace.startsInLockstep && part.field('wait_for_all') === undefined;
-  // A plain cleanup is tried on all its nodes, because the broken node that has failed the run is often the first. A failed check means
-  // that the step itself may break them.
-  const triesAll = pace.isCleanup && draft.check === undefined;
-  const stopsAtFirstFailure =
-    pace.isLockstep && !triesAll && concurrencyOf(draft) < Infinity && draft.maxFailures === undefined;
   // Only if all nodes are ready at once is there an order to keep.
   const keepsOrder =
     pace.isLockstep &&
@@ -76,9 +80,20 @@ const contentWithPace = ({ content, part }: Item, pace: Pace): Item['content'] =
       ...draft,
       ...(waitsForAll && { waitForAll: true }),
       ...(keepsOrder && { keepsOrder }),
-      ...(stopsAtFirstFailure && { maxFailures: 0 }),
+      ...(draft.maxFailures === undefined && stopsAtFirstFailure(draft, pace) && { maxFailures: 0 }),
+      ...leftOut,
     },
   };
+};
+
+/** The default of `max_failures`. */
+const stopsAtFirstFailure = (draft: StepDraft, { isLockstep, isCleanup }: Pace): boolean => {
+  if (concurrencyOf(draft) === Infinity) return false;
+  // A plain cleanup is tried on all its nodes, because the broken node that has failed the run is often the first. A failed check means
+  // that the step itself may break them.
+  const triesAll = !isLockstep || (isCleanup && draft.check === undefined);
+  // After a failed reboot or patch, the node may still be down. If it has a turn, it keeps that, which already blocks the others.
+  return !triesAll || (draft.turn === undefined && takesMembersDown(draft));
 };
 
 /** By name: the items whose failure each item is for. The set is empty for an item in the plan's normal course. */

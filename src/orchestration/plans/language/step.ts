@@ -6,7 +6,7 @@
 import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import { defaultBeginWithinMs, defaultTimeoutMs } from '../runs/default-limits.ts';
-import { takesMembersDown } from '../engine/rolling.ts';
+import { percentOf } from '../engine/rules.ts';
 import type { Check, ValueBinding, Step, StepTurn } from '../plan.ts';
 import { settingNames, type ProgramSettings, type Work } from '../orders/work.ts';
 import { approvalWork } from './approval.ts';
@@ -179,7 +179,7 @@ const nodeStepFieldsOf = (
   const targets = targetsOf(step, context.select);
   const turn = turnOf(step.field('turn'));
   const concurrency = concurrencyIn(step.field('concurrency'), targets?.length ?? 0);
-  const explicitMaxFailures = maxFailuresOf(step.field('max_failures'), targets?.length ?? 0);
+  const maxFailures = maxFailuresOf(step.field('max_failures'), targets?.length ?? 0);
   if (work === undefined || targets === undefined) return undefined;
 
   const laterPhases = { ...(reboot !== undefined && { reboot }), ...(check !== undefined && { check }) };
@@ -189,11 +189,6 @@ const nodeStepFieldsOf = (
   reportUnfitTargets(step, workOfAllPhases, targets, context.nodes);
   warnIfRebootOutlastsTimeout(step, workOfAllPhases, timeoutMs);
 
-  // A step that takes nodes down a few at a time stops at the first failure by default, because the failed node may still be down. A step
-  // with a turn (a cluster-wide semaphore) needs no such default: the failed node keeps the turn, which blocks the others.
-  const stopsAtFirstFailure = turn === undefined && concurrency !== undefined && takesMembersDown(phases);
-  const defaultMaxFailures = stopsAtFirstFailure ? 0 : undefined;
-  const maxFailures = explicitMaxFailures ?? defaultMaxFailures;
   return {
     work,
     targets,
@@ -320,7 +315,7 @@ const limitOf = (part: YamlPart | undefined, targetCount: number, min: number): 
       'is a number in a string: write it without quotes, or give its parameter the type Variant[Integer, Pattern[/%$/]]',
     );
   const percent = Number(/^(\d{1,3}) ?%$/.exec(written)?.[1]);
-  if (percent >= min && percent <= 100) return Math.max(Math.floor((percent * targetCount) / 100), min);
+  if (percent >= min && percent <= 100) return Math.max(percentOf(percent, targetCount), min);
   return part.reportProblem('must be a number such as 2, or a percentage of the targets such as 10%');
 };
 

@@ -20,9 +20,9 @@ const plainPrefix = /^(?: {0,2}|run:)(?=\{)/;
 
 /** The names are stored. */
 const knownFeatures: ReadonlySet<string> = new Set(
-  `always apply_environment approval_rules beside caught_conditions env_vars file_transfers for_each kept_order long_numbers only_compile
-  parallel programs published_plans reboots repeat_on_resume run_as script_labels signed_plans step_values streams turns unknown_results
-  upload_access wait_for_all wait_for_reruns windows`.split(/\s+/),
+  `always apply_environment approval_rules beside caught_conditions env_vars file_transfers for_each kept_order left_out_nodes long_numbers
+  only_compile parallel programs published_plans reboots repeat_on_resume run_as script_labels signed_plans step_values streams turns
+  unknown_results upload_access wait_for_all wait_for_reruns windows`.split(/\s+/),
 );
 
 export const inEnvelope = (

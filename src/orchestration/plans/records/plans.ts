@@ -1,7 +1,7 @@
 /**
  * Reads and writes the stored JSON of plan runs and their results. The schemas mirror the types in `plan.ts`.
  *
- * A run with a loop is wrapped in an envelope (`envelope.ts`).
+ * A run with a loop, or one that leaves out failed nodes, is wrapped in an envelope (`envelope.ts`).
  */
 import * as v from 'valibot';
 import { FuturestoreError, limits } from '../../../protocol/index.ts';
@@ -94,6 +94,7 @@ const step = strictObject({
   values: optional(list(strictObject({ ...valuePath, parameter: text }))),
   waitForAll: optional(yesOrNo),
   keepsOrder: optional(yesOrNo),
+  leavesOutFailed: optional(yesOrNo),
   always: optional(yesOrNo),
   repeatOnResume: optional(yesOrNo),
   // A cluster-wide semaphore that each target must hold.
@@ -244,8 +245,10 @@ export const writePlanRun = (run: PlanRun): Uint8Array => {
   const plain = encodeValidated('run', stored, (value) =>
     readStoredRun(value, hasLoops ? uncompressedBytesMax : undefined),
   );
-  if (!hasLoops) return plain;
-  const envelope = inEnvelope(run.plan, new TextDecoder().decode(plain), ['for_each']);
+  const requires = hasLoops ? ['for_each'] : [];
+  if (run.plan.steps.some(({ leavesOutFailed }) => leavesOutFailed)) requires.push('left_out_nodes');
+  if (requires.length === 0) return plain;
+  const envelope = inEnvelope(run.plan, new TextDecoder().decode(plain), requires);
   const wrapped = new TextEncoder().encode(JSON.stringify(envelope));
   if (wrapped.length <= limits.valueBytesMax) return wrapped;
   throw new FuturestoreError(

@@ -1,6 +1,7 @@
 /** The plans behind ad hoc runs, which therefore have all the guarantees of plans. */
 import { defaultBeginWithinMs, defaultTimeoutMs } from './default-limits.ts';
-import { withLimits } from '../engine/rules.ts';
+import { takesMembersDown } from '../engine/rolling.ts';
+import { percentOf, withLimits } from '../engine/rules.ts';
 import type { Plan, Step } from '../plan.ts';
 
 /** Long enough for many nodes to run one at a time. */
@@ -9,11 +10,20 @@ const planTimeoutMs = 7 * 24 * 3600 * 1000;
 export interface WorkLimits {
   /** Absent: all nodes work at the same time. */
   readonly concurrency?: number;
-  /** Absent: all nodes are tried. */
-  readonly maxFailures?: number;
+  /** With more failed nodes, no further one starts. The run fails with the first in any case. Default: 0 with `concurrency`. */
+  readonly maxFailures?: number | { readonly percent: number };
   readonly timeoutMs?: number;
   readonly beginWithinMs?: number;
 }
+
+const withWorkLimits = (step: Step, { maxFailures: given, ...limits }: WorkLimits): Step => {
+  const limited = { ...step, ...limits };
+  if (given === undefined) return limits.concurrency === undefined ? limited : { maxFailures: 0, ...limited };
+  const maxFailures = typeof given === 'number' ? given : percentOf(given.percent, step.targets.length);
+  // Without the field, all nodes are tried too, and a leader of the last release does not take their failures for tolerated.
+  const triesAll = maxFailures >= step.targets.length && !takesMembersDown(step);
+  return triesAll ? limited : { ...limited, maxFailures };
+};
 
 /** Builds a one-step plan. Both the plan and the step are called `name`. */
 export const planOfWork = (
@@ -25,23 +35,25 @@ export const planOfWork = (
 ): Plan => ({
   name,
   steps: [
-    {
-      name,
-      line: 0,
-      work,
-      ...(check !== undefined && { check }),
-      targets: nodes,
-      require: [],
-      after: [],
-      when: [],
-      tries: 1,
-      trySleepMs: 0,
-      timeoutMs: defaultTimeoutMs({ work }),
-      beginWithinMs: defaultBeginWithinMs,
-      noop: false,
-      catchErrors: false,
-      ...limits,
-    },
+    withWorkLimits(
+      {
+        name,
+        line: 0,
+        work,
+        ...(check !== undefined && { check }),
+        targets: nodes,
+        require: [],
+        after: [],
+        when: [],
+        tries: 1,
+        trySleepMs: 0,
+        timeoutMs: defaultTimeoutMs({ work }),
+        beginWithinMs: defaultBeginWithinMs,
+        noop: false,
+        catchErrors: false,
+      },
+      limits,
+    ),
   ],
   timeoutMs: planTimeoutMs,
 });
@@ -55,14 +67,18 @@ const withoutLimitsUnlessRebooting = (step: Step): Step => {
 /** Builds a plan that repeats steps of an earlier run, independently of each other. `limits` override those of every step. */
 export const planOfSteps = (name: string, steps: readonly Step[], limits: WorkLimits): Plan => ({
   name,
-  steps: steps.map((step, index) => ({
-    ...withoutLimitsUnlessRebooting(step),
-    name: steps.length === 1 ? name : `${name}-${index + 1}`,
-    require: [],
-    after: [],
-    when: [],
-    catchErrors: false,
-    ...limits,
-  })),
+  steps: steps.map(({ leavesOutFailed: _, ...step }, index) =>
+    withWorkLimits(
+      {
+        ...withoutLimitsUnlessRebooting(step),
+        name: steps.length === 1 ? name : `${name}-${index + 1}`,
+        require: [],
+        after: [],
+        when: [],
+        catchErrors: false,
+      },
+      limits,
+    ),
+  ),
   timeoutMs: planTimeoutMs,
 });

@@ -55,6 +55,26 @@ describe('the net of a plan', () => {
     );
   });
 
+  test.each([['a'], ['a', 'b'], ['b', 'c']])(
+    'leaves out a node whose failure was tolerated, as the engine does: %s %s',
+    (...targets) => {
+      for (const maxFailures of [1, 2])
+        for (const limit of [{}, { maxFailures: 2 }]) {
+          const sparing = plan(
+            step('backup', ['a', 'b'], { maxFailures }),
+            step('upgrade', targets, {
+              require: ['backup'],
+              waitForAll: true,
+              leavesOutFailed: true,
+              ...limit,
+            }),
+            step('smoke', ['d'], { require: ['upgrade'] }),
+          );
+          expect(endsOfNet(sparing, planNet(sparing))).toEqual(endsOfEngine(sparing));
+        }
+    },
+  );
+
   test('comes to the same ends as the engine with each limit that a step can have', () => {
     for (const concurrency of [1, 2, 3])
       for (const maxFailures of [0, 1, 2]) {

@@ -7,9 +7,7 @@ import {
   planProblemText,
   approvalRuleOf,
   workText,
-  writePlanRun,
 } from '../../../../src/orchestration/plans/index.ts';
-import { openEnvelope } from '../../../../src/orchestration/plans/records/envelope.ts';
 import type { Plan } from '../../../../src/orchestration/plans/index.ts';
 
 const compiled = (steps: string): Plan | string => {
@@ -24,7 +22,7 @@ const compiled = (steps: string): Plan | string => {
 
 const gate = (rule: string): string => `{ name: gate, approve: { question: Go?, ${rule} } }`;
 
-test('a rule is compiled, described, drawn, and hidden from the first servers', () => {
+test('a rule is compiled, described and drawn', () => {
   const plan = compiled(gate("users: ['sso:ann'], roles: dba, count: 2"));
   if (typeof plan === 'string') throw new Error(plan);
   expect(plan.steps.map(approvalRuleOf)).toEqual([
@@ -33,10 +31,6 @@ test('a rule is compiled, described, drawn, and hidden from the first servers', 
   const needs = 'needs 2 approvals from sso:ann or role dba, not from the requester';
   expect(plan.steps.map(({ work }) => workText(work))).toEqual([`ask: Go? (${needs})`]);
   expect(JSON.stringify(planNet(plan).net)).toContain(`gate: ${needs}`);
-  const stored = JSON.parse(Buffer.from(writePlanRun({ plan, noop: false, skip: [] })).toString()) as {
-    plan: Plan;
-  };
-  expect(openEnvelope(stored.plan)).toContain('"rule"');
 });
 
 test.each([

@@ -1,15 +1,16 @@
-/** What `lockstep: true` promises, with the real compiler, stored form and engine. */
+/** What lockstep, the default, promises, with the real compiler, stored form and engine. */
 import { describe, expect, test } from 'vitest';
 import {
   planProblemText,
   planView,
   readPlanRun,
+  resumedRun,
   writePlanRun,
 } from '../../../../src/orchestration/plans/index.ts';
 import { ModelRun } from '../engine/support/model.ts';
 import { accepted, approval, compiled, planText, step } from './support/written-plans.ts';
 
-const lockstep = (...steps: readonly string[]): string => planText(true, ...steps);
+const lockstep = (...steps: readonly string[]): string => planText(undefined, ...steps);
 
 const modelOf = (...files: Parameters<typeof accepted>): ModelRun => {
   const stored = readPlanRun(writePlanRun({ plan: accepted(...files).plan, noop: false, skip: [] }));
@@ -85,9 +86,151 @@ describe('a step with concurrency', () => {
     ]);
   });
 
+  test('continues after a failure in a cleanup, and with lockstep: false', () => {
+    const roll = step('roll', 'a, b', 'concurrency: 1');
+    for (const plan of [lockstep(`${roll}, always: true`), planText(false, roll)])
+      expect(trace(modelOf(plan), 'roll@a failed')).toEqual(['roll@a', 'roll@b']);
+  });
+
   test('also stops if a turn is what limits it', () => {
     const { plan } = accepted(lockstep(step('roll', 'a, b, c', 'turn: { name: db, at_most: 2 }')));
     expect(plan.steps).toMatchObject([{ maxFailures: 0 }]);
+  });
+});
+
+describe('a node whose failure was tolerated', () => {
+  const backup = step('backup', 'a, b, c', 'max_failures: 1');
+  const backedUp = ['backup@a', 'backup@b failed', 'backup@c'];
+  const after = (model: ModelRun, ...events: readonly string[]): readonly string[] =>
+    trace(model, ...backedUp, ...events).slice(backedUp.length);
+  const upgrade = (...more: readonly string[]): string => step('upgrade', 'a, b, c', ...more);
+  const one = `parameters: { node: { type: String } }\nsteps: [{ ${step('work', '$node')} }]`;
+
+  test('takes no part in later steps, and does not count towards their max_failures', () => {
+    const model = modelOf(lockstep(backup, upgrade('concurrency: 1'), step('start', 'a, b')));
+    expect(after(model, 'upgrade@a', 'upgrade@c', 'start@a')).toEqual([
+      'upgrade@a',
+      'upgrade@c',
+      'start@a',
+      '',
+    ]);
+    expect(model.result?.outcome).toBe('ok');
+    expect(planView(model).steps[2]?.targets[1]).toMatchObject({
+      node: 'b',
+      status: 'skipped',
+      reason: expect.stringMatching(/^b failed in step backup/),
+    });
+  });
+
+  test('leaves the whole tolerance of a later step to the other nodes', () => {
+    const model = modelOf(lockstep(backup, upgrade('concurrency: 1', 'max_failures: 1')));
+    expect(after(model, 'upgrade@a failed', 'upgrade@c')).toEqual(['upgrade@a', 'upgrade@c', '']);
+    expect(model.result?.outcome).toBe('ok');
+  });
+
+  test.each(['max_failures: 0', 'max_failures: 100%'])(
+    'fails a step that has no other node, with %s',
+    (limit) => {
+      const model = modelOf(lockstep(backup, step('upgrade', 'b', limit), step('announce', 'd')));
+      expect(after(model)).toEqual(['']);
+      expect(model.result).toMatchObject({
+        outcome: 'failed',
+        cause: expect.stringContaining('b failed in step backup'),
+      });
+    },
+  );
+
+  test('is also left out where the step is required only through another one', () => {
+    const model = modelOf(lockstep(backup, step('mute', 'd'), upgrade('require: mute')));
+    expect(after(model, 'mute@d')).toEqual(['mute@d', 'upgrade@a upgrade@c']);
+  });
+
+  test('is left out of a sub-plan, and of a loop', () => {
+    const sub = lockstep(step('stop', 'a, b'), step('start', 'a, b'));
+    expect(after(modelOf(lockstep(backup, 'name: sub, plan: sub'), { sub }), 'sub.stop@a')).toEqual([
+      'sub.stop@a',
+      'sub.start@a',
+    ]);
+    const model = modelOf(lockstep(backup, 'name: roll, plan: one, for_each: { node: [a, b, c] }'), { one });
+    after(model);
+    model.end('a/roll.work@a.1', 'changed');
+    expect(model.go()).toEqual(['c/roll.work@c.1']);
+    model.end('c/roll.work@c.1', 'changed');
+    model.go();
+    expect(model.result?.outcome).toBe('ok');
+  });
+
+  test('does not stop a loop when it is left out of a step inside', () => {
+    const drained = `parameters: { node: { type: String } }\n${lockstep(step('drain', 'c, d', 'max_failures: 1'), step('enable', 'c, d'))}`;
+    const model = modelOf(lockstep('name: roll, plan: drained, for_each: { node: [a, b] }'), { drained });
+    model.go();
+    model.end('c/roll.drain@a.1', 'changed');
+    model.end('d/roll.drain@a.1', 'failed');
+    expect(model.go()).toEqual(['c/roll.enable@a.1']);
+    expect(planView(model).steps[0]?.targets.map(({ status }) => status)).toEqual(['working', 'waiting']);
+  });
+
+  test.each(['always: true', 'always: true, require: backup', 'wait_for_all: true'])(
+    'takes part in a step with %s',
+    (keywords) => {
+      expect(after(modelOf(lockstep(backup, upgrade(keywords))))).toEqual(['upgrade@a upgrade@b upgrade@c']);
+    },
+  );
+
+  test('takes part after a step that catches its errors', () => {
+    const model = modelOf(lockstep(`${backup}, catch_errors: true`, upgrade()));
+    expect(after(model)).toEqual(['upgrade@a upgrade@b upgrade@c']);
+  });
+
+  test.each([
+    ['smoke.failed', 'undo@a undo@b undo@c'],
+    ['[backup.ok, smoke.failed]', 'undo@a undo@c'],
+  ])('is rolled back with when: %s only if that is for its failure', (when, orders) => {
+    const plan = lockstep(
+      backup,
+      approval('gate'),
+      step('smoke', 'd'),
+      step('undo', 'a, b, c', `when: ${when}`),
+    );
+    expect(after(modelOf(plan), 'gate', 'smoke@d failed').at(-1)).toBe(orders);
+  });
+
+  test('counts as failed in a step whose nodes move at their own pace', () => {
+    for (const plan of [
+      planText(false, backup, upgrade()),
+      lockstep(backup, upgrade('wait_for_all: false')),
+    ]) {
+      const model = modelOf(plan);
+      after(model, 'upgrade@a', 'upgrade@c');
+      expect(model.result?.outcome).toBe('failed');
+    }
+  });
+
+  test('does not stop a rolling step, unless it is down', () => {
+    const rolling = (): ModelRun =>
+      modelOf(lockstep(backup, 'name: boot, reboot: true, targets: [a, b, c], concurrency: 1'));
+    expect(after(rolling(), 'boot@a')).toEqual(['boot@a', 'boot@c']);
+    const model = rolling();
+    model.offline = new Set(['b']);
+    expect(after(model)).toEqual(['boot.probe0@b']);
+  });
+
+  test('does all steps if it succeeds in a resumed run', () => {
+    const first = modelOf(lockstep(backup, upgrade()));
+    after(first, 'upgrade@a', 'upgrade@c failed');
+    const resumed = (): ModelRun =>
+      new ModelRun(resumedRun(first.run, 'r0', first.result ?? { outcome: 'ok', steps: [] }));
+    expect(trace(resumed(), 'backup@b')).toEqual(['backup@b', 'upgrade@b upgrade@c']);
+    expect(trace(resumed(), 'backup@b failed')).toEqual(['backup@b', 'upgrade@c']);
+  });
+
+  test('makes the last release wait only if a step can lose a node', () => {
+    const stored = (...steps: readonly string[]): string =>
+      new TextDecoder().decode(
+        writePlanRun({ plan: accepted(lockstep(...steps)).plan, noop: false, skip: [] }),
+      );
+    expect(stored(backup, upgrade())).toContain('It requires: left_out_nodes');
+    expect(stored(backup, step('announce', 'd'), upgrade('always: true'))).not.toContain('It requires');
   });
 });
 
@@ -117,9 +260,9 @@ describe('a node that does not start its order', () => {
     expect([model.go(), after(model, 2), after(model, 2)]).toEqual([['a/roll.1'], ['b/roll.1'], []]);
   });
 
-  test('is overtaken in a plan without lockstep, as in earlier releases', () => {
+  test('is overtaken in a plan with lockstep: false', () => {
     const model = modelOf(
-      planText(undefined, step('roll', 'a, b', 'concurrency: 1', 'wait_for_all: true', 'max_failures: 0')),
+      planText(false, step('roll', 'a, b', 'concurrency: 1', 'wait_for_all: true', 'max_failures: 0')),
     );
     expect([model.go(), after(model, 2)]).toEqual([['a/roll.1'], ['b/roll.1']]);
   });
@@ -247,7 +390,8 @@ describe('a sub-plan', () => {
     [undefined, true, [...together, '']],
     [false, true, [...together, '']],
     [true, false, [...together, 'sub.start@a']],
-    [undefined, undefined, ['sub.stop@a', 'sub.stop@b', 'sub.start@a']],
+    [undefined, undefined, [...together, '']],
+    [false, undefined, ['sub.stop@a', 'sub.stop@b', 'sub.start@a']],
   ])('in a plan with lockstep %s, and its own %s', (outer, inner, started) => {
     expect(trace(including(outer, inner), ...events).slice(1)).toEqual(started);
   });

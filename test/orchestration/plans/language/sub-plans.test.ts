@@ -124,7 +124,7 @@ const compare = (items: readonly Item[], run: PlanRun, list: Events) => {
 
 /** A counterexample is shown as its files. */
 const plans = runnablePlans.map((items) => {
-  const files = filesOf(items, 'main');
+  const files = filesOf(items, 'main', false);
   const text = Object.entries(files).map(([name, file]) => `\n# ${name}\n${file}`);
   return { items, files, [fc.toStringMethod]: () => text.join('') };
 });
@@ -178,7 +178,7 @@ describe('a plan', () => {
     Object.fromEntries(
       Object.entries(plans).map(([name, steps]) => [
         name,
-        `parameters: { hook: { type: "Optional[String]" } }\nsteps: [{ ${steps.join(' }, { ')} }]`,
+        `parameters: { hook: { type: "Optional[String]" } }\nsteps: [{ ${steps.join(' }, { ')} }]\nlockstep: false`,
       ]),
     );
   const step = (name: string, targets: string, ...more: readonly string[]): string =>

@@ -58,7 +58,7 @@ describe.each([
     ['a loop', loop('max_failures: 1'), 'web.update@b b'],
   ])('does not count a node that has missed its first order in %s', (_where, web, next) => {
     const run = started(
-      planText('', web),
+      planText('lockstep: false', web),
       subPlan(step('update', '$node', 'begin_within: 5s'), step('check', '$node')),
     );
     const [key, offered] = [...run.model.orders][0] ?? expect.unreachable();

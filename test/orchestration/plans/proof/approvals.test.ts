@@ -11,7 +11,8 @@ const subPlans = {
 
 const provedSteps = (steps: readonly string[]): ReturnType<typeof proved> =>
   proved(
-    `parameters: { flag: { type: Boolean }, line: { type: 'Optional[Enum[id]]' }, some: { type: 'Integer[0, 100]' } }
+    `lockstep: false
+parameters: { flag: { type: Boolean }, line: { type: 'Optional[Enum[id]]' }, some: { type: 'Integer[0, 100]' } }
 steps:\n${steps.map((step) => `  - { name: ${step} }\n`).join('')}`,
     { subPlans },
   );
@@ -72,7 +73,7 @@ test.each([
 });
 
 test('in lockstep, an approval guards the steps with conditions below it', () => {
-  const { proof } = proved(`lockstep: true
+  const { proof } = proved(`
 steps:
   - { name: ${gate} }
   - { name: web, ${work} }

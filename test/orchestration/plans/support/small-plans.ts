@@ -47,12 +47,13 @@ const stepAfter = (earlier: readonly string[], name: string, most: number): fc.A
       concurrency: fc.option(fc.integer({ min: 1, max: 3 }), { nil: undefined }),
       maxFailures: fc.option(fc.integer({ min: 0, max: 2 }), { nil: undefined }),
       catchErrors: fc.boolean(),
-      waitsForAll: fc.nat(3).map((number) => number === 0),
+      pace: fc.nat(3),
     })
-    .map(({ targets, concurrency, maxFailures, waitsForAll, ...rest }) =>
+    .map(({ targets, concurrency, maxFailures, pace, ...rest }) =>
       step(name, targets, {
         ...rest,
-        ...(waitsForAll && targets.length > 0 && { waitForAll: true }),
+        ...(pace <= 1 && targets.length > 0 && { waitForAll: true }),
+        ...(pace === 1 && targets.length > 0 && { leavesOutFailed: true }),
         ...(concurrency !== undefined && { concurrency }),
         ...(maxFailures !== undefined && { maxFailures }),
       }),

@@ -79,9 +79,8 @@ export const loopMutations: readonly Mutation[] = [
     name: 'cleanup-loop-tries-all',
     rule: 'A loop that is a cleanup stops at a failure, like any other loop.',
     file: 'orchestration/plans/language/lockstep.ts',
-    find: 'loop: { ...content.loop, groups }',
-    replace:
-      'loop: { draft: { ...content.loop.draft, ...(pace.isCleanup && { maxFailures: 1000 }) }, groups }',
+    find: '...content.loop.draft,',
+    replace: '...content.loop.draft, ...(pace.isCleanup && { maxFailures: 1000 }),',
     relays: 'failing-cleanup-loop',
   },
   {

@@ -70,6 +70,11 @@ const all = (answers: readonly Answer[]): Answer =>
 /** Whether a node, or without one a whole step, may proceed. With `anyEnd`, a failure is as good as a success. */
 type Gate = (node: string | undefined, anyEnd: boolean) => Answer;
 
+interface Voucher {
+  readonly action: Action;
+  readonly gate: Gate;
+}
+
 /** An item as its siblings see it. */
 interface Evaluated {
   readonly steps: readonly StepStatus[];
@@ -78,6 +83,8 @@ interface Evaluated {
   readonly gate: Gate;
   /** The actions whose failure stops a step that requires the item. */
   readonly stoppedBy: readonly Action[];
+  /** The steps that have succeeded if the item has, as far as a later step may rely on that. */
+  readonly vouchesFor: readonly Voucher[];
   /** Those whose refusal is not caught. */
   readonly approvals: readonly Evaluated[];
 }
@@ -88,6 +95,7 @@ interface Scope {
   readonly takesPart: Answer;
   readonly isRepair: boolean;
   readonly stoppedBy: readonly Action[];
+  readonly reliesOn: readonly Voucher[];
   readonly isLockstep: boolean;
   /** The default of `wait_for_all`. In a plan that is not in lockstep itself, it is only for the first steps. */
   readonly waitsForAll: boolean;
@@ -139,14 +147,32 @@ export const interpret = (
   const due: string[] = [];
 
   const runAction = (action: Action, scope: Scope): Evaluated => {
-    const own = { ...progressOf(action, scope), stoppedBy: [...scope.stoppedBy, action], approvals: [] };
+    const progress = progressOf(action, scope);
+    const vouchesFor = [...scope.reliesOn, { action, gate: progress.gate }];
+    const own = { ...progress, stoppedBy: [...scope.stoppedBy, action], vouchesFor, approvals: [] };
     return action.targets.length === 0 ? { ...own, approvals: [own] } : own;
   };
 
   const progressOf = (
     action: Action,
-    { prefix, gate, takesPart, isRepair, waitsForAll }: Scope,
-  ): Omit<Evaluated, 'stoppedBy' | 'approvals'> => {
+    { prefix, gate: required, takesPart, isRepair, waitsForAll, reliesOn }: Scope,
+  ): Omit<Evaluated, 'stoppedBy' | 'vouchesFor' | 'approvals'> => {
+    const tolerant = reliesOn.filter(
+      ({ action: { maxFailures = 0, targets } }) =>
+        waitsForAll &&
+        action.waitForAll === undefined &&
+        maxFailures > 0 &&
+        targets.some((node) => action.targets.includes(node)),
+    );
+    const gate = allOf([required, ...tolerant.map((one) => one.gate)]);
+    const leftOut = action.targets.filter(
+      (node) =>
+        tolerant.length > 0 &&
+        takesPart === true &&
+        gate(undefined, false) === true &&
+        gate(node, false) === false &&
+        !history.done.has(`${prefix}${action.name}@${node}`),
+    );
     const name = prefix + action.name;
     const nodes = new Map<string, End | undefined>();
     if (takesPart === false || history.skip.includes(name)) {
@@ -162,18 +188,22 @@ export const interpret = (
     for (const node of action.targets.length > 0 ? action.targets : ['']) {
       const task = history.done.has(`${name}@${node}`) ? 'unchanged' : history.tasks.get(`${name}@${node}`);
       const may =
-        takesPart && gate((action.waitForAll ?? waitsForAll) || node === '' ? undefined : node, false);
+        !leftOut.includes(node) &&
+        takesPart &&
+        gate((action.waitForAll ?? waitsForAll) || node === '' ? undefined : node, false);
       if (task !== undefined) nodes.set(node, task === 'running' ? undefined : task);
       else nodes.set(node, may === false ? 'skipped' : undefined);
       if (task === undefined && may !== false) (may === true ? ready : waiting).push(node);
     }
-    const failures = (): number => [...nodes.values()].filter(isBad).length;
+    const failures = (): number =>
+      [...nodes].filter(([node, end]) => isBad(end) && !leftOut.includes(node)).length;
     if (failures() > (action.maxFailures ?? Infinity))
       for (const node of [...ready, ...waiting]) nodes.set(node, 'skipped');
     else due.push(...ready.map((node) => `${name}@${node}`));
     const ends = new Set(nodes.values());
     let end: End | undefined;
     if (takesPart === undefined || ends.has(undefined)) end = undefined;
+    else if (leftOut.length === nodes.size) end = 'skipped';
     else if (failures() > (action.maxFailures ?? 0)) end = ends.has('failed') ? 'failed' : 'skipped';
     else end = ends.has('changed') || history.changed?.has(name) === true ? 'changed' : 'unchanged';
     const status = { action, end, nodes, isRepair };
@@ -199,12 +229,20 @@ export const interpret = (
     };
     const stoppersOf = (item: Item): readonly Action[] =>
       item.catchErrors && !isEmpty(item) ? [] : run(item).stoppedBy;
-    const requirementsOf = (item: Item): { gates: readonly Gate[]; stoppedBy: readonly Action[] } => {
+    const vouchersOf = (item: Item): readonly Voucher[] =>
+      item.catchErrors && !isEmpty(item) ? [] : run(item).vouchesFor;
+    const requirementsOf = (
+      item: Item,
+    ): { gates: readonly Gate[]; stoppedBy: readonly Action[]; reliesOn: readonly Voucher[] } => {
       const above = item.when.length > 0 && !scope.isLockstep ? [] : items.slice(0, items.indexOf(item));
       const required = item.require?.map(named) ?? above;
       const failures = scope.isLockstep && item.require === undefined ? failuresFor(item, named) : [];
       if (failures.length === 0)
-        return { gates: required.map(gateAfter), stoppedBy: required.flatMap(stoppersOf) };
+        return {
+          gates: required.map(gateAfter),
+          stoppedBy: required.flatMap(stoppersOf),
+          reliesOn: required.flatMap(vouchersOf),
+        };
       const tested = failures.flatMap((each) => run(each).steps.map(({ action }) => action));
       const guards = above
         .flatMap((each) => (each.catchErrors ? [] : run(each).approvals))
@@ -217,18 +255,26 @@ export const interpret = (
       return {
         gates: [...ends, ...guards.map(({ gate }) => gate)],
         stoppedBy: guards.flatMap(({ stoppedBy }) => stoppedBy),
+        reliesOn: [],
       };
     };
     const run = (item: Item): Evaluated => {
       const known = evaluated.get(item.name);
       if (known !== undefined) return known;
-      const { gates: required, stoppedBy } = requirementsOf(item);
+      const { gates: required, stoppedBy, reliesOn } = requirementsOf(item);
+      const succeeded = item.when.flatMap(({ step, is }) => {
+        const { steps: tested, canFail } = run(named(step));
+        return canFail && (is === 'ok' || (tested.length === 1 && is.endsWith('changed')))
+          ? vouchersOf(named(step))
+          : [];
+      });
       const isFirst =
         item.when.length === 0 &&
         (item.require?.map(named) ?? items.slice(0, items.indexOf(item))).every(isEmpty);
       const inner: Scope = {
         prefix: scope.prefix,
         stoppedBy: [...new Set([...scope.stoppedBy, ...stoppedBy])],
+        reliesOn: [...new Set([...scope.reliesOn, ...reliesOn, ...succeeded])],
         isLockstep: (item.kind === 'plan' ? item.lockstep : undefined) ?? scope.isLockstep,
         waitsForAll: scope.isLockstep || (scope.waitsForAll && isFirst),
         gate: allOf([scope.gate, ...required]),
@@ -253,6 +299,7 @@ export const interpret = (
           ...own,
           gate: allOf([own.gate, ...required, ...(own.steps.length === 0 ? asked : [])]),
           stoppedBy: [...own.stoppedBy, ...stoppedBy],
+          vouchesFor: [...own.vouchesFor, ...reliesOn],
         };
       }
       evaluated.set(item.name, own);
@@ -265,6 +312,7 @@ export const interpret = (
       hasFailed: uncaught.some(({ hasFailed }) => hasFailed),
       gate: allOf(items.map(gateAfter)),
       stoppedBy: items.flatMap(stoppersOf),
+      vouchesFor: items.flatMap(vouchersOf),
       approvals: uncaught.flatMap(({ approvals }) => approvals),
     };
   };
@@ -275,6 +323,7 @@ export const interpret = (
     takesPart: true,
     isRepair: false,
     stoppedBy: [],
+    reliesOn: [],
     isLockstep: false,
     waitsForAll: false,
   });
