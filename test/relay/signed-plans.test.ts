@@ -118,12 +118,12 @@ test('publishing a signed plan without the key warns that it loses its signature
   expect(await warnings('publish', '--force')).not.toContain(lost);
 });
 
-test('the JSON of plan publish and plan check has the warnings about a rollout', async () => {
-  const restart = '  - { name: again, command: id, when: install.changed, targets: web1 }';
-  write(operator.local('deploy.yaml'), planText().replace('lockstep: true', '') + restart);
+test('the JSON of plan publish and plan check has the warnings', async () => {
+  const restart = '  - { name: again, reboot: { back_within: 2h }, timeout: 1h, targets: web1 }';
+  write(operator.local('deploy.yaml'), planText() + restart);
   const jsonOf = async (...words: readonly string[]): Promise<unknown> =>
     JSON.parse((await operator.run(['plan', ...words, '--json'], { nowMs: Date.now() })).stdout);
-  const warnings = [expect.stringContaining('step again, when: replaces the dependency')];
+  const warnings = [expect.stringContaining('step again, reboot, back_within: is longer')];
   expect(await jsonOf('publish', 'deploy.yaml')).toMatchObject({ plans: [{ warnings }] });
   expect(await jsonOf('check', 'deploy.yaml', 'version=7', 'stage=a', '--offline')).toMatchObject({
     check: { warnings },

@@ -18,6 +18,7 @@ import type {
   ScheduleRequest,
   ScheduleStatus,
 } from '../../orchestration/operations/index.ts';
+import { filesAsWritten } from '../../orchestration/plans/index.ts';
 import {
   calendarProblem,
   nextTime,
@@ -214,7 +215,8 @@ const show = async (environment: CommandEnvironment, name: string, options: Clie
     const storedSchedule = await findSchedule(context, name);
     const status = await scheduleStatus(context, storedSchedule, nowMs);
     const { schedule } = storedSchedule;
-    const { parameters, noop, beside, files } = schedule;
+    const { parameters, noop, beside } = schedule;
+    const files = filesAsWritten(schedule);
     if (options.json === true)
       return writeJson(environment, { ...asJson(status), parameters, noop, beside, files });
     const laterTimes = timesAfterNext(schedule, status);

@@ -204,5 +204,6 @@ export { proofLines } from './proof/report.ts';
 export { withEnforcedApprovals } from './proof/controls.ts';
 export * from './published/signed-plan.ts';
 export { readSignedPlan, readSignedText, signedPlanBytesMax } from './records/signed-plans.ts';
+export { defaultsGained, filesAsWritten, withDefaults } from './published/stored-defaults.ts';
 export { noScripts, storedSources, type PlanHolder } from './published/stored-sources.ts';
 export { parameterInput } from './parameters/parameter-input.ts';

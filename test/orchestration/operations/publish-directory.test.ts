@@ -62,6 +62,19 @@ test('publishes the marked plans once, from any working directory, and prunes on
   expect((await published()).map(({ plan }) => plan)).toEqual(['deploy', 'theirs']);
 });
 
+test('shows only the changes of the file, and not the defaults that are added to its copy', async () => {
+  const differences = async () => (await cluster.act(publishing())).flatMap((outcome) => outcome.differences);
+  const json = (node: string): string =>
+    JSON.stringify({ publish: true, steps: [{ name: 'one', agent: true, targets: node }] });
+  put('deploy.yaml', json('web1'));
+  expect(await differences()).toEqual([{ what: 'plan deploy', lines: [`+ ${json('web1')}`] }]);
+  expect(await differences()).toEqual([]);
+  put('deploy.yaml', json('web2'));
+  expect(await differences()).toEqual([
+    { what: 'plan deploy', lines: [`- ${json('web1')}`, `+ ${json('web2')}`] },
+  ]);
+});
+
 test('changes nothing if one plan has a mistake, or none is marked', async () => {
   put('deploy.yaml', marked);
   await publish();

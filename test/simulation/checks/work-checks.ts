@@ -351,6 +351,12 @@ export class WorkChecks implements WorkObserver {
       const isOwn = earlier.targets.includes(node) && step.waitForAll !== true;
       if (!(isOwn ? this.#hasDone(run, earlier, node) : this.#isOkAsAWhole(run, earlier)))
         fail(`before ${earlier.name} is ok`);
+      if (
+        step.leavesOutFailed === true &&
+        earlier.targets.includes(node) &&
+        !this.#hasDone(run, earlier, node)
+      )
+        fail(`although ${earlier.name} has succeeded without this node`);
     }
     for (const { is, steps, caught } of step.when) {
       const [asked, ...others] = named(steps);
@@ -361,7 +367,10 @@ export class WorkChecks implements WorkObserver {
   }
 
   #isOkAsAWhole(run: Run, step: Step): boolean {
-    return step.targets.filter((node) => !this.#hasDone(run, step, node)).length <= (step.maxFailures ?? 0);
+    const mayBeLeftOut = (node: string): boolean =>
+      step.leavesOutFailed === true && !run.done.some((one) => one.step === step && one.work.node === node);
+    const failed = step.targets.filter((node) => !this.#hasDone(run, step, node) && !mayBeLeftOut(node));
+    return failed.length <= (step.maxFailures ?? 0);
   }
 
   /** True also where nothing shows on the node: a comparison may leave nothing to do, and the relay's own restart is no process. */

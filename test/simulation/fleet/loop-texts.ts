@@ -16,7 +16,7 @@ const text = { type: 'String' };
 const loopParameters = { nodes: { type: 'TargetSpec' }, version: text, node: text };
 
 const pace = (isLockstep: boolean): Text =>
-  isLockstep ? { lockstep: true, description: lockstepDescription } : {};
+  isLockstep ? { description: lockstepDescription } : { lockstep: false };
 
 /** Half of the work never fails, so that loops get beyond their first node. */
 const drawStep = ({ random, nodes }: Drawing, targets: unknown): Text => ({
@@ -156,12 +156,16 @@ export const drawLoopPlan = (random: Random, nodes: readonly KnownNode[]): Plan 
   );
 };
 
-/** By name, the plans of a schedule. */
+/** By name, the plans of a schedule. Stored text has no default for `lockstep`. */
 export const scheduledLoopTexts = (name: string, first: string): Readonly<Record<string, Text>> => {
   const agent = { agent: true, timeout: enough };
   const cleanup = { name: cleanupName, ...agent, targets: first, always: true };
   return {
-    [name]: { ...pace(true), steps: [{ name: 'loop', plan: 'one', for_each: { node: '*' } }, cleanup] },
+    [name]: {
+      ...pace(true),
+      lockstep: true,
+      steps: [{ name: 'loop', plan: 'one', for_each: { node: '*' } }, cleanup],
+    },
     one: { parameters: { node: text }, steps: [{ name: 'update', ...agent, targets: '$node' }, cleanup] },
   };
 };

@@ -155,7 +155,7 @@ const withCaller = (step: Step): Step => {
 
 export const drawPlanOf = (workload: Workload, random: Random, nodes: readonly KnownNode[]): Plan => {
   const steps = drawStepsOf(workload, random).map((step) => ({ ...step, targets: '$nodes' }));
-  const plan = compiled({ [planName]: { steps } }, nodes);
+  const plan = compiled({ [planName]: { steps, lockstep: false } }, nodes);
   return { ...plan, steps: plan.steps.map(withCaller) };
 };
 

@@ -210,8 +210,7 @@ describe('a node whose failure was tolerated', () => {
     const rolling = (): ModelRun =>
       modelOf(lockstep(backup, 'name: boot, reboot: true, targets: [a, b, c], concurrency: 1'));
     expect(after(rolling(), 'boot@a')).toEqual(['boot@a', 'boot@c']);
-    const model = rolling();
-    model.offline = new Set(['b']);
+    const model = Object.assign(rolling(), { offline: new Set(['b']) });
     expect(after(model)).toEqual(['boot.probe0@b']);
   });
 
