@@ -1,6 +1,5 @@
 # Follows infrastructure-playbooks/rolling_update.yml of ceph-ansible.
 description: Upgrade Ceph, first the monitors and then the OSD hosts, one at a time
-lockstep: true
 parameters:
   version: { type: 'Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]', description: 'The release, such as squid' }
   monitors: { type: TargetSpec, default: ceph-mon* }
@@ -12,6 +11,7 @@ steps:
     targets: $monitors
     concurrency: 1
     check: { command: ceph-wait-for quorum }
+    repeat_on_resume: false # unset_noout does not undo it
   - name: set_noout
     command: ceph osd set noout
     targets: $admin

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import type { Client } from '../../src/client/index.ts';
 import { leafDays } from '../../src/lib/issuing/index.ts';
+import { writeSchedule } from '../../src/orchestration/plans/index.ts';
 import { isPuppetInstalled } from '../../src/orchestration/work/index.ts';
 import { runCommand } from '../cli/support/command.ts';
 import { OrderNodes } from '../support/order-nodes.ts';
@@ -70,7 +71,7 @@ test('a healthy machine passes, and neither the store nor the home directory cha
   mkdirSync(home);
   const line = `doctor ${relay('web1')} --config server-1/server.yaml --profile admin.yaml --timeout 100s`;
   const result = await run(line.split(' '), { cwd: cluster.path(), env: { HOME: home, XDG_CACHE_HOME: '' } });
-  for (const check of 'certificate profile ports server socket clock policy cluster versions secrets order'.split(
+  for (const check of 'certificate profile ports server socket clock policy cluster versions secrets plans order'.split(
     ' ',
   ))
     expect(result.stdout).toMatch(new RegExp(`^ok +${check} `, 'm'));
@@ -86,6 +87,7 @@ test('a node skips what it may not check, and an administrator checks it from el
     clock: passed,
     cluster: skipped,
     versions: skipped,
+    plans: skipped,
     order: like(/^ok: web1 has registered for command orders\nskipped: .*doctor --node web1\n$/),
     puppetdb: skipped,
   });
@@ -96,6 +98,7 @@ test('a node skips what it may not check, and an administrator checks it from el
     cluster: passed,
     versions: passed,
     secrets: passed,
+    plans: passed,
     order: passed,
     puppetdb: skipped,
   });
@@ -130,6 +133,33 @@ test('finds a PuppetDB service that has stopped or gets no answers, if reruns ne
   expect(await found()).toMatch(/^failed: PuppetDB is down/);
   await admin.resolve('reruns/puppetdb', { json: {} }, { supersede: true, ttlMs: 1 });
   await expect.poll(found).toMatch(/^failed: the PuppetDB service is not running/);
+});
+
+test('names a schedule that would be refused today, and one that it cannot read', async () => {
+  onTestFinished(async () => {
+    for (const { key } of (await admin.list('schedules/**')).futures) await admin.delete(key);
+  });
+  const text = "steps: [{ name: one, command: 'true', targets: web1, concurrency: }]";
+  const schedule = writeSchedule({
+    plan: 'tidy',
+    files: { tidy: { file: 'tidy.yaml', text } },
+    tasks: {},
+    parameters: {},
+    noop: false,
+    begins: { kind: 'once', atMs: Date.now() + 86_400_000 },
+    zone: 'UTC',
+  });
+  await admin.resolve('schedules/nightly', schedule);
+  expect(await doctor('--node web1')).toMatchObject({
+    code: 0,
+    plans:
+      'warning: the schedule nightly would be refused today: tidy.yaml:1: step one, concurrency: has no value, so it would have no effect: give it one, or remove the keyword. Then store it again with futurestore schedule add --replace\n',
+  });
+  await admin.resolve('schedules/other', { json: {} });
+  expect(await doctor('--node web1')).toMatchObject({
+    code: 4,
+    plans: like(/\nunknown: the schedule other cannot be read/),
+  });
 });
 
 test('a refused order does not pass for an executed one', async () => {

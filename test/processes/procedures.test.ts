@@ -104,8 +104,8 @@ const procedures: readonly Procedure[] = [
     update: /install-version/,
     mistake: {
       file: 'ceph',
-      from: 'lockstep: true',
-      to: '',
+      from: 'parameters:',
+      to: 'lockstep: false\nparameters:',
       is: 'web3: went down while another node was down',
     },
   },

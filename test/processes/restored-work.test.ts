@@ -30,7 +30,7 @@ const shop = (): string => `steps:
     tries: 2
   - name: undo
     targets: web1
-    when: migrate.failed
+    when: [prepare.ok, migrate.failed]
     command: echo undo >> ${cluster.path('work')}
 `;
 

@@ -31,7 +31,7 @@ export const slowFiles: readonly string[] = [
   'orchestration/plans/check/{agreement,failure-effects,rare-failures,soundness}',
   'orchestration/plans/drawing/plan-net',
   'orchestration/plans/engine/{rolling,runs}',
-  'orchestration/plans/language/{resume-warnings,shell-line,sub-plans}',
+  'orchestration/plans/language/{resume-hazards,shell-line,sub-plans}',
   'orchestration/plans/loops/{check,for-each}',
   'orchestration/puppetdb/{bridge,producer-runs,question-service}',
   'orchestration/requester/requester',

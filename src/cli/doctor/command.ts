@@ -26,8 +26,8 @@ interface DoctorOptions extends ClientOptions, MachineOptions {
 }
 
 const help = `
-Run it as root. It checks certificates, ports, the relay's socket, the clock, policies, the cluster, versions, an order
-that does nothing, the PuppetDB service, Puppet's settings and SELinux denials. It changes nothing.
+Run it as root. It checks certificates, ports, the relay's socket, the clock, policies, the cluster, versions, stored
+plans, an order that does nothing, the PuppetDB service, Puppet's settings and SELinux denials. It changes nothing.
 
 A node may not give orders or see the servers' status, so it skips those checks. Make them with --node on an
 administrator's machine.

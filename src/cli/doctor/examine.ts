@@ -33,6 +33,7 @@ import {
 } from './connections.ts';
 import { failed, ok, problemsOrOk, skipped, unknown, warning, type Check, type Finding } from './findings.ts';
 import { isInstalledFile, mayExist, type Machine } from './machine.ts';
+import { checkStoredPlans } from './plans.ts';
 import { checkPuppet } from './puppet.ts';
 import { checkRerunService, checkServiceUnit } from './puppetdb.ts';
 import { checkSocket } from './relay.ts';
@@ -84,11 +85,11 @@ const needsAdministrator = (
     : [unknown(`${principal} may not ${action}: use --profile with an administrator's profile`)];
 
 /**
- * Checks the servers' status, versions and policies and the PuppetDB service, and sends the node a test order. `node` is undefined on a server without
- * a relay. `unconnected`: the finding if there is no connection.
+ * Checks the servers' status, versions and policies, the stored plans and the PuppetDB service, and sends the node a test order. `node` is
+ * undefined on a server without a relay. `unconnected`: the finding if there is no connection.
  */
 const examineCluster = async (
-  { run }: Examination,
+  { run, now }: Examination,
   connection: Connection | undefined,
   node: Node | undefined,
   unconnected: readonly Finding[] = noConnection,
@@ -114,6 +115,7 @@ const examineCluster = async (
     return [...findings.filter(({ status }) => status !== 'ok'), ...noStatus];
   });
   await run('secrets', () => (connection === undefined ? unconnected : checkSecrets(connection)));
+  await run('plans', () => (connection === undefined ? unconnected : checkStoredPlans(connection, now)));
   await run('order', () => {
     if (node === undefined) return noRelay;
     return connection === undefined || node.name === undefined

@@ -59,6 +59,7 @@ export { preparePlan } from './plans/compile.ts';
 export { namedPlans, planDirectory, uploadSource, uploadSourceProblem } from './plans/plan-directory.ts';
 export { planTexts } from './plans/plan-source.ts';
 export type { PlanSource } from './plans/plan-source.ts';
+export { judgeStoredPlans, type StoredPlanVerdict } from './plans/stored-refusals.ts';
 export { besideIsPublishers, listPublications, showPublication } from './publications/known-publications.ts';
 export type { PublishedPlan } from './publications/known-publications.ts';
 export { publishPlans, withdrawPlan } from './publications/publish.ts';

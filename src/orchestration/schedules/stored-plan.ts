@@ -49,7 +49,7 @@ export const compileStored = (
   holder: PlanHolder,
   context: PlanContext,
 ): CompiledStoredPlan => {
-  const compiled = compilePlan(storedSources(stored, holder), stored.plan, { ...context, isStored: true });
+  const compiled = compilePlan(storedSources(stored, holder), stored.plan, { isStored: true, ...context });
   if (!compiled.ok && compiled.wanted.length > 0) {
     const problems = unavailableFactProblems(holder, compiled.wanted);
     return problems.length > 0 ? { problems } : { wanted: compiled.wanted };
@@ -61,10 +61,11 @@ export const compileStored = (
     : { plan: compiled.plan };
 };
 
-/** Compiles a schedule's plan for the given nodes. */
+/** Compiles a schedule's plan for the given nodes. Without `isStored`, its text is judged as if it were new. */
 export const scheduledPlan = (
   schedule: Schedule,
   nodes: readonly KnownNode[],
   further: SelectorData = {},
+  isStored = true,
 ): CompiledStoredPlan =>
-  compileStored(schedule, 'a schedule', { parameters: schedule.parameters, nodes, further });
+  compileStored(schedule, 'a schedule', { parameters: schedule.parameters, nodes, further, isStored });

@@ -146,7 +146,7 @@ describe('plan check', () => {
   };
 
   test.each([
-    ['turn: galera', true],
+    ['turn: galera', false],
     ['turn: galera, max_failures: 1', true],
     ['turn: galera, max_failures: 0', false],
     ['turn: { name: galera, at_most: 2 }, max_failures: 1', false],
@@ -172,7 +172,7 @@ describe('plan check', () => {
     const catalogs = join(directory.path, 'plain');
     mkdirSync(catalogs, { recursive: true });
     writeFileSync(join(catalogs, 'db1.json'), JSON.stringify({ name: 'db1', resources: [] }));
-    const steps = `{ name: role, command: a, targets: db1 }, { name: up, apply: a, targets: db1, ${written} }`;
+    const steps = `{ name: role, command: a, targets: db1, repeat_on_resume: false }, { name: up, apply: a, targets: db1, ${written} }`;
     const program = 'futures that the program waits for or publishes';
     const text = await verdictOn(steps, '--catalogs', 'plain');
     expect(text).toContain(
@@ -208,7 +208,7 @@ describe('plan check', () => {
   test.each([
     ['', 'targets: [web1, web2]', []],
     ['', 'targets: [db1, db2], wait_for_all: true', []],
-    ['', 'targets: [db1, db2]', ['one', 'two']],
+    ['', 'targets: [db1, db2], wait_for_all: false', ['one', 'two']],
     ['', 'targets: [web1, web2], require: []', ['one', 'two']],
     ['', 'targets: [web1, web2], when: one.failed', ['two']],
     ['catch_errors: true,', 'targets: [web1, web2]', ['two']],

@@ -48,7 +48,7 @@ const ordersIn = (cluster: FakeCluster, step: string) =>
   });
 
 const update = `
-  - { name: status, task: shop::status, targets: web* }
+  - { name: status, task: shop::status, targets: web*, repeat_on_resume: false }
   - name: update
     task: shop::install
     parameters: { url: $status.at.url }
@@ -71,7 +71,7 @@ test('only the nodes that have something to do get an order, each with its own v
 test('what one node says can decide for all, by its stdout alone', async () => {
   const cluster = new FakeCluster({ db1: nodeRecord, web1: nodeRecord, web2: nodeRecord }, worker);
   const plan = `
-  - { name: role, command: pg_role, targets: db1 }
+  - { name: role, command: pg_role, targets: db1, repeat_on_resume: true }
   - { name: promote, command: promote, targets: web*, when: role.output == 'primary' }
   - { name: follow, command: follow, targets: web*, when: role.output == standby }`;
   await runCommand(['plan', 'run', './p.yaml'], { ...inSite(plan), client: cluster.client });
@@ -99,7 +99,7 @@ const [full, shorter] = ['x'.repeat(4096), 'x'.repeat(4095)];
 const afterOutput = async (output: OrderOutput, use: string) => {
   const cluster = new FakeCluster({ web1: nodeRecord }, () => ({ outcome: 'changed', runs: [], output }));
   const plan = `
-  - { name: bundle, command: bundle, targets: web1 }
+  - { name: bundle, command: bundle, targets: web1, repeat_on_resume: true }
   - { name: trust, targets: web1, ${use} }`;
   const ran = await runCommand(['plan', 'run', './p.yaml'], { ...inSite(plan), client: cluster.client });
   return { ...ran, orders: ordersIn(cluster, 'trust') };
@@ -171,7 +171,7 @@ test.each(['when: status.data.version != 2.4', 'parameters: { from: $status.vers
   async (use) => {
     const cluster = new FakeCluster({ web1: nodeRecord, web2: nodeRecord }, worker);
     const { client } = cluster;
-    const site = inSite(`  - { name: status, task: shop::status, targets: web* }
+    const site = inSite(`  - { name: status, task: shop::status, targets: web*, repeat_on_resume: false }
   - { name: install, apply: shop, targets: web*, ${use} }
 `);
     expect(await runCommand(['plan', 'run', 'p.yaml'], { client, ...site })).toMatchObject({ code: 0 });

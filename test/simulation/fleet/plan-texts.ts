@@ -1,11 +1,11 @@
 /** Draws plans as users write them, with every keyword that needs no file of a module, and has the real compiler read them. */
 import {
-  compilePlan,
   planProblemText,
   type KnownNode,
   type Plan,
   type Step,
 } from '../../../src/orchestration/plans/index.ts';
+import { compiledDespiteHazards } from '../../orchestration/plans/support/despite-hazards.ts';
 import type { Workload } from '../plan.ts';
 import type { Random } from '../random.ts';
 import { turnName } from '../turn-takers.ts';
@@ -109,13 +109,12 @@ const drawSteps = (drawing: Drawing, count: number, mayNest: boolean): readonly 
 const parameters = { nodes: { type: 'TargetSpec' }, version: { type: 'String' } };
 
 export const compiled = (texts: Readonly<Record<string, Text>>, nodes: readonly KnownNode[]): Plan => {
-  const read = (name: string) => ({
-    file: `${name}.yaml`,
-    content: Buffer.from(JSON.stringify({ parameters, timeout: forever, ...texts[name] })),
-  });
-  const result = compilePlan({ read, upload: (source) => ({ source }) }, planName, {
-    parameters: { nodes: '*', version: '2.4' },
-    nodes,
+  const files = Object.entries(texts).map(
+    ([name, text]) => [name, JSON.stringify({ parameters, timeout: forever, ...text })] as const,
+  );
+  const context = { parameters: { nodes: '*', version: '2.4' }, nodes };
+  const result = compiledDespiteHazards(Object.fromEntries(files), planName, context, {
+    upload: (source) => ({ source }),
   });
   if (result.ok) return result.plan;
   throw new Error(`${JSON.stringify(texts)} is refused: ${result.problems.map(planProblemText).join('; ')}`);

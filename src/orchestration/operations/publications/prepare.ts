@@ -93,7 +93,7 @@ const settingsOf = (
  * Selects a plan's nodes and proves the plan. `selectNodes` and `provePlan` are pure, so they fail with a list of `wanted` data if a
  * selector needs groups or classes. This class then fetches that data, keeps it, and tries again.
  */
-class FetchingProver {
+export class FetchingProver {
   readonly #context: OperationContext;
   readonly #planName: string;
   readonly #settings: Pick<Publication, 'fixed' | 'nodes'>;

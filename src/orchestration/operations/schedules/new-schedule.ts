@@ -238,16 +238,17 @@ const compileWithCurrentTasks = async (
 };
 
 /** Compiles the plan for the current nodes. Throws if it cannot run. */
-const compileSchedule = async (
+export const compileSchedule = async (
   context: OperationContext,
   schedule: Schedule,
   allNodes: readonly KnownNode[],
+  isStored = true,
 ): Promise<Plan> => {
   let selectorData: SelectorData = {};
-  let compiled = scheduledPlan(schedule, allNodes, selectorData);
+  let compiled = scheduledPlan(schedule, allNodes, selectorData, isStored);
   while ('wanted' in compiled) {
     selectorData = await fetchSelectorData(context, selectorData, compiled.wanted);
-    compiled = scheduledPlan(schedule, allNodes, selectorData);
+    compiled = scheduledPlan(schedule, allNodes, selectorData, isStored);
   }
   if ('problems' in compiled) throw new InvalidPlanError(compiled.problems, compiled.reason);
   refuseUnfitNodes(compiled.plan, allNodes);

@@ -9,6 +9,7 @@ import { declaresDefaults } from '../published/stored-defaults.ts';
 import { writePlanRun } from '../records/plans.ts';
 import type { TaskValues } from '../tasks/task-values.ts';
 import { flatten } from './flatten.ts';
+import { nodesOfSelector, reportHazards } from './hazards/rollouts.ts';
 import { withLockstep } from './lockstep.ts';
 import { nodesWithoutCluster } from './nodes.ts';
 import type { SelectorData, KnownNode, MissingSelectorData } from './nodes.ts';
@@ -16,7 +17,6 @@ import { defaultPlanTimeoutMs, PlanReader } from './plan-reader.ts';
 import type { PlanSources, ReaderHooks } from './plan-reader.ts';
 import { planProblemText } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
-import { nodesOfSelector, warnOfRollouts } from './warnings/rollouts.ts';
 
 export interface PlanContext {
   /** Strings are parsed according to the parameters' types, so command-line values need no conversion. */
@@ -64,7 +64,7 @@ export const compilePlan = (
   if (rootPlan === undefined || errors.length > 0 || wanted.length > 0)
     return { ok: false, problems: unique(errors), wanted };
   const isOffline = nodes === nodesWithoutCluster;
-  warnOfRollouts(items, rootPlan.lockstep, steps, isOffline ? nodesOfSelector : hooks?.nodesOf);
+  reportHazards(items, rootPlan.lockstep, isOffline ? nodesOfSelector : hooks?.nodesOf);
   // There are no errors, so all problems are warnings.
   const warnings = unique(reader.problems);
   const hazards = isStored ? [] : warnings.filter(({ isHazard }) => isHazard === true);

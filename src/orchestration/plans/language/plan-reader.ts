@@ -51,7 +51,7 @@ export interface ReaderHooks {
   readonly select?: (selectors: readonly string[], isLoopNode: boolean) => SelectedNodes;
   /** Replaces the selection of a loop's nodes. `select` does not, because the sub-plan needs their real names. */
   readonly selectForLoop?: (selectors: readonly string[]) => SelectedNodes;
-  /** The real nodes behind a target that `select` has returned, for warnings. */
+  /** The real nodes behind a target that `select` has returned, for finding hazards. */
   readonly nodesOf?: (target: string) => readonly string[];
   /** Whether the value of a parameter stands for one that is not known yet. Its type is not checked. */
   readonly isUnknown?: (value: unknown) => boolean;
@@ -147,6 +147,9 @@ export class PlanReader {
     root.reportUnknownKeys(planKeywords, (keyword) =>
       keyword === 'return' ? noExpressionsAdvice : undefined,
     );
+    for (const [keyword, part] of root.fields())
+      if (part.value === null && (keyword === 'timeout' || keyword === 'lockstep'))
+        part.hazard(emptyKeywordMessage);
     const description = root.field('description')?.text();
     const timeoutMs = root.field('timeout')?.duration(/* minMs */ 1);
     const parameterValues = valuesOf(root, planArguments, this.#hooks.isUnknown ?? this.#isUnknownLoopNode);
@@ -202,7 +205,7 @@ export class PlanReader {
     const original = entry.copyWith({ where: `step ${label}` });
     if (!isMap(original.value))
       return original.reportProblem('must be a map with a name, such as - name: web');
-    warnOfEmptyKeywords(original);
+    reportEmptyKeywords(original);
     const value = substitute(original, scope.parameterValues, scope.parameterNames, scope.stepNames);
     const substituted = original.copyWith({ value });
     const step = this.#hooks.step?.(substituted) ?? substituted;
@@ -392,16 +395,18 @@ export const parsePlanFile = ({ file, content }: PlanFile, problems: PlanProblem
   }
 };
 
+const emptyKeywordMessage = 'has no value, so it would have no effect: give it one, or remove the keyword';
+
 /**
- * Warns of keywords whose value was probably forgotten. It takes the step before substitution, because an optional parameter may
+ * Reports keywords whose value was probably forgotten. It takes the step before substitution, because an optional parameter may
  * legitimately leave a keyword empty.
  */
-const warnOfEmptyKeywords = (original: YamlPart): void => {
+const reportEmptyKeywords = (original: YamlPart): void => {
   for (const [keyword, part] of original.fields()) {
     if (['description', 'parameters', 'arguments'].includes(keyword)) continue;
-    if (part.value === null) part.reportWarning('has no value, so it has no effect');
+    if (part.value === null) part.hazard(emptyKeywordMessage);
     // The keys below `apply` are class names, not keywords.
-    else if (keyword !== 'apply' && isMap(part.value)) warnOfEmptyKeywords(part);
+    else if (keyword !== 'apply' && isMap(part.value)) reportEmptyKeywords(part);
   }
 };
 

@@ -13,6 +13,7 @@ import { isList } from '../../../lib/values/index.ts';
 import type { Keyword } from '../language/keywords.ts';
 import { alreadyReported, isMap } from '../language/parts.ts';
 import type { YamlPart } from '../language/parts.ts';
+import { anyValue } from './domains.ts';
 import { hasPlaceholder, parametersIn, placeholderStart, wholeParameter } from './placeholders.ts';
 import { enumAdvice } from './review.ts';
 import type { ProofFindings } from './review.ts';
@@ -62,6 +63,14 @@ const bounded: Rule = (part, findings) => {
   const name = wholeParameter(part.value);
   const max = name === undefined ? undefined : findings.domainOf(name).max;
   return max ?? listedOrRefused('give it bounds, such as Integer[1, 5]')(part, findings);
+};
+
+/** Like `bounded`, but analyses the plan with a low value, because the hazards of a limit arise only if some nodes must wait. */
+const limit: Rule = (part, findings) => {
+  const name = wholeParameter(part.value);
+  const { max, choices = [1] } = name === undefined ? anyValue : findings.domainOf(name);
+  if (max === undefined) return bounded(part, findings);
+  return Math.min(max, ...choices.map(Number).filter((choice) => choice >= 1));
 };
 
 const eachItem =
@@ -151,12 +160,12 @@ const rules: Readonly<Record<Exclude<Keyword, 'steps' | 'publish' | 'lockstep'>,
     byKey: { apply: classes, parameters: namedValues, command, env_vars: namedValues, tries: bounded },
   }),
   targets,
-  turn: mapRule({ byKey: { at_most: bounded } }),
+  turn: mapRule({ byKey: { at_most: limit } }),
   for_each: mapRule({ otherKeys: targets }),
   always: listedOnly,
   wait_for_all: listedOnly,
   repeat_on_resume: listedOnly,
-  concurrency: bounded,
+  concurrency: limit,
   max_failures: bounded,
   tries: bounded,
   try_sleep: listedOnly,

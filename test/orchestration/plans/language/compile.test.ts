@@ -38,7 +38,7 @@ const planOf = (files: Files, parameters?: Record<string, ParameterValue>): Plan
   return result.plan;
 };
 
-const release = `
+const release = `lockstep: false
 description: Release the shop, the database first, then one web server at a time
 parameters:
   version: { type: String }
@@ -165,7 +165,7 @@ describe('a plan', () => {
 
   test('needs all that a step must wait for on all nodes', () => {
     const steps = planOf({
-      release: `
+      release: `lockstep: false
 steps:
   - { name: stop, restart: shop, targets: [web1, web2, web3] }
   - { name: backup, apply: shop::backup, targets: web1 }
@@ -204,7 +204,7 @@ steps:
 
 test.each([
   ['is repeated on resume', ', repeat_on_resume: true', ''],
-  ['says something that it asks for', '', ', when: first.output != primary'],
+  ['says something that it asks for', ', repeat_on_resume: false', ', when: first.output != primary'],
 ])('in a resumed run, a step waits for an earlier one that %s', (_, first, last) => {
   const plan = planOf({
     release: `
@@ -226,6 +226,7 @@ describe('a step whose command has no value', () => {
   const around = (middle: string, last: string): Files => ({
     hook,
     release: `${parameters}
+lockstep: false
 steps:
   - { name: backup, command: a, targets: db1 }
   - { name: hook, ${middle} }
@@ -278,7 +279,7 @@ steps:
 
 describe('a comparison', () => {
   const asking = (step: string): Files => ({
-    release: `steps:\n  - { name: role, command: a, targets: db1 }\n  - { name: next, ${step} }`,
+    release: `steps:\n  - { name: role, command: a, targets: db1, repeat_on_resume: true }\n  - { name: next, ${step} }`,
   });
   const comparing = (when: string): Files => asking(`command: b, targets: db1, when: "${when}"`);
 
@@ -292,9 +293,6 @@ describe('a comparison', () => {
 });
 
 test.each([
-  ['when:', 'step a, when: has no value, so it has no effect'],
-  ['concurrency: # 1', 'step a, concurrency: has no value, so it has no effect'],
-  ['check: { command: }', 'step a, check, command: has no value, so it has no effect'],
   [
     'reboot: { back_within: 2h }\n    timeout: 1h',
     "step a, reboot, back_within: is longer than the step's timeout of 1h: increase the timeout",

@@ -229,7 +229,9 @@ describe('a node whose failure was tolerated', () => {
         writePlanRun({ plan: accepted(lockstep(...steps)).plan, noop: false, skip: [] }),
       );
     expect(stored(backup, upgrade())).toContain('It requires: left_out_nodes');
-    expect(stored(backup, step('announce', 'd'), upgrade('always: true'))).not.toContain('It requires');
+    expect(
+      stored(`${backup}, repeat_on_resume: false`, step('announce', 'd'), upgrade('always: true')),
+    ).not.toContain('It requires');
   });
 });
 

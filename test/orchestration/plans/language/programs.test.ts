@@ -18,7 +18,10 @@ const compiled = (
   nodes: readonly KnownNode[] = [{ name: 'web1', nodeRecord: nodeRecord() }],
 ) => {
   const sources: PlanSources = {
-    read: (name) => ({ file: `${name}.yaml`, content: Buffer.from(`steps:\n${steps}`) }),
+    read: (name) => ({
+      file: `${name}.yaml`,
+      content: Buffer.from(`steps:\n${steps}\nparameters: { none: { type: 'Optional[String]' } }`),
+    }),
     script: (file, plan) =>
       file === 'bin/check.sh' && plan === 'p.yaml'
         ? { name: 'check.sh', sum }
@@ -50,7 +53,7 @@ test('a step runs a command or a script, with a command as its check', () => {
 test('a step has run_as and env_vars, and its check has them too unless it sets others', () => {
   const { steps = [] } = compiled(
     `
-  - { name: a, command: a, run_as: app, env_vars: { V: 2, L: [x], N: null }, targets: web1, check: { command: b, env_vars: { V: c } } }
+  - { name: a, command: a, run_as: app, env_vars: { V: 2, L: [x], N: $none }, targets: web1, check: { command: b, env_vars: { V: c } } }
   - { name: b, script: bin/check.sh, run_as: app, targets: web1, check: { command: b, run_as: root } }`,
     [{ name: 'web1', nodeRecord: nodeRecord({ knows: ['command', 'script', 'run_as', 'env_vars'] }) }],
   );
@@ -87,7 +90,7 @@ test('a machine restarts as a step, or after the work of another one', () => {
   - { name: a, reboot: true, targets: web1 }
   - { name: b, command: id, reboot: if_required, targets: web1 }
   - { name: c, reboot: { message: a new kernel, back_within: 20m, if_required: true }, targets: web1 }
-  - { name: d, command: id, reboot: false, check: { command: null, tries: 3 }, targets: web1 }`,
+  - { name: d, command: id, reboot: false, check: { command: $none, tries: 3 }, targets: web1 }`,
     [{ name: 'web1', nodeRecord: nodeRecord({ takes }) }],
   );
   const minuteMs = 60_000;

@@ -2,16 +2,17 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
-  compilePlan,
   planProblemText,
   planView,
   readPlanRun,
   resumedRun,
   writePlanRun,
+  type CompiledPlan,
   type PlanRun,
 } from '../../../../src/orchestration/plans/index.ts';
 import { shortOrLong } from '../../../support/length.ts';
 import { ModelRun } from '../engine/support/model.ts';
+import { compiledDespiteHazards } from '../support/despite-hazards.ts';
 import {
   changedIn,
   doneAfter,
@@ -24,15 +25,8 @@ import { filesOf, nodeNames, runnablePlans } from './support/nested-plans.ts';
 
 const numRuns = shortOrLong(150, 1500);
 
-const compiled = (files: Readonly<Record<string, string>>): ReturnType<typeof compilePlan> =>
-  compilePlan(
-    { read: (name) => ({ file: `${name}.yaml`, content: Buffer.from(files[name] ?? '') }) },
-    'main',
-    {
-      parameters: {},
-      nodes: nodeNames.map((name) => ({ name })),
-    },
-  );
+const compiled = (files: Readonly<Record<string, string>>): CompiledPlan =>
+  compiledDespiteHazards(files, 'main', { parameters: {}, nodes: nodeNames.map((name) => ({ name })) });
 
 const runOf = (files: Readonly<Record<string, string>>): PlanRun => {
   const result = compiled(files);

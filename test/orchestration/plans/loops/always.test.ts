@@ -1,6 +1,6 @@
 /** What `always` promises. */
 import { describe, expect, test } from 'vitest';
-import { loop, planText, problemsOf, Rollout, runOf, started, step, subPlan, warningsOf } from './support.ts';
+import { loop, planText, problemsOf, Rollout, runOf, started, step, subPlan } from './support.ts';
 
 const mute = step('mute', 'lb', 'repeat_on_resume: true');
 const unmute = step('unmute', 'lb', 'always: true');
@@ -17,7 +17,12 @@ describe.each(['lockstep: true', 'lockstep: false'])('with %s, a cleanup', (pace
 
   test('waits for every node of the steps above, also for those that were skipped over', () => {
     const run = started(
-      planText(pace, step('update', 'a, b'), step('start', 'a'), step('clean', 'a', 'always: true')),
+      planText(
+        pace,
+        step('update', 'a, b', 'repeat_on_resume: false'),
+        step('start', 'a'),
+        step('clean', 'a', 'always: true'),
+      ),
     );
     expect(run.end('update a', 'failed')).toEqual(['update b']);
     expect(run.end('update b')).toEqual(['clean a']);
@@ -217,33 +222,4 @@ test.each([
 ])('in lockstep, a cleanup with a limit stops at the first failure if it %s', (_, cleanup, first) => {
   const one = subPlan(step('drain', 'a, b', 'concurrency: 1'));
   expect(started(planText('lockstep: true', `${cleanup}, always: true`), one).finish(first)).toEqual([first]);
-});
-
-describe('the warning that a resumed run would work without what a cleanup has undone', () => {
-  const forgetful = step('mute', 'lb');
-
-  test('names the remedy', () => {
-    expect(warningsOf(planText('', forgetful, loop(), unmute))).toEqual([
-      expect.stringMatching(/^main.yaml:5: .*set repeat_on_resume: true on that step/),
-    ]);
-  });
-
-  test.each([
-    ['mute_alerts', 'unmute_alerts'],
-    ['stop_mail', 'start_mail'],
-    ['maintenance', 'status_page'],
-    ['notify_off', 'notify_on'],
-  ])('is given for %s and %s, which is no mere report', (first, last) => {
-    const main = planText('', step(first, 'lb'), step('update', 'a'), step(last, 'lb', 'always: true'));
-    expect(warningsOf(main)).toEqual([expect.stringContaining('set repeat_on_resume: true on that step')]);
-  });
-
-  test.each([
-    ['the step is repeated', muted('', loop())],
-    ['the author has declined', planText('', `${forgetful}, repeat_on_resume: false`, loop(), unmute)],
-    ['no step comes before the work', planText('', 'name: ask, approve: Go?', step('update', 'a'), unmute)],
-    ['the cleanup is inside a loop', planText('', loop())],
-  ])('is not given if %s', (_, main) => {
-    expect(warningsOf(main, subPlan(forgetful, step('update', '$node'), unmute))).toEqual([]);
-  });
 });

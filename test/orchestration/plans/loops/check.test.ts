@@ -21,7 +21,7 @@ const steps = [
   'name: drain, command: drain $node, targets: lb*',
   step('update', '$node'),
   step('smoke', '$node'),
-  step('undo', '$node', 'when: smoke.failed'),
+  step('undo', '$node', 'when: [drain.ok, smoke.failed]'),
   'name: enable, command: enable $node, targets: lb*, always: true',
 ];
 const main = (limits: string): string =>
@@ -59,9 +59,9 @@ test('a loop over 1,000 nodes is listed once, and checked', () => {
       "STEP | DOES | AFTER | NODES",
       "web | run the plan one for each node | - | web1, web2, web3, web4, web5 and 995 more (2 at a time)",
       "web.drain | run drain <node> | - | lb1, lb2",
-      "web.update | run work | web.drain | <node>",
+      "web.update | run work | web.drain on all nodes | <node>",
       "web.smoke | run work | web.update | <node>",
-      "web.undo | run work | if web.smoke is failed | <node>",
+      "web.undo | run work | web.drain on all nodes, web.update, web.smoke, if web.drain is ok, if web.smoke is failed | <node>",
       "web.enable | run enable <node> | web.drain on all nodes, web.update, web.smoke, web.undo, also after a failure | lb1, lb2",
       "finish | run work | web on all nodes | lb1",
       "unmute | run work | web on all nodes, finish, also after a failure | lb1",
@@ -72,7 +72,7 @@ test('a loop over 1,000 nodes is listed once, and checked', () => {
   expect(effectsOf(soundness)).toMatchInlineSnapshot(`
     [
       "web: no further node starts; finish is skipped; the plan fails",
-      "web.drain: web.update and web.smoke are skipped; web.undo runs; this node fails in web",
+      "web.drain: web.update and web.smoke are skipped; this node fails in web",
       "web.update: web.smoke is skipped; web.undo runs; this node fails in web",
       "web.smoke: web.undo runs; this node fails in web",
       "web.undo: this node fails in web",
@@ -101,7 +101,6 @@ test("without a cluster, the selector stands for the loop's node, whatever its t
     { parameters: {}, nodes: nodesWithoutCluster },
   );
   if (!compiled.ok) throw new Error(compiled.problems[0]?.message);
-  expect(compiled.warnings).toMatchObject([{ message: expect.stringContaining('[drain.ok, smoke.failed]') }]);
   expect(tableOf(compiled.plan)[2]).toBe("web.drain | run drain '<node>' | - | lb*");
   expect(check(compiled.plan).isSound).toBe(true);
   expect(effectsOf(check(compiled.plan)).slice(2)).toEqual(effectsOf(check(planFor(5))).slice(2));

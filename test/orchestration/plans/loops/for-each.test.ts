@@ -60,7 +60,11 @@ describe('the nodes', () => {
   });
 
   test('are selected by a comparison, which a dry run cannot decide', () => {
-    const main = planText('', step('role', 'a, b, c'), loop('when: role.output == replica'));
+    const main = planText(
+      '',
+      step('role', 'a, b, c', 'repeat_on_resume: false'),
+      loop('when: role.output == replica'),
+    );
     const run = started(main);
     for (const [node, role] of Object.entries({ a: 'replica', b: 'leader', c: 'replica' }))
       run.print(`role ${node}`, role);
@@ -345,22 +349,8 @@ describe('the stored run', () => {
   });
 });
 
-describe('warnings about rollouts', () => {
-  test('are not given for a loop, or for a step on some of its nodes', () => {
-    expect(warningsOf(planText('', step('fetch', 'a, b, c'), loop(), step('after', 'a')))).toEqual([]);
-  });
-
-  test('are given once for the sub-plan, unless the plan is in lockstep', () => {
-    const one = subPlan(
-      step('probe', '$node'),
-      'name: ask, approve: Go?',
-      step('update', '$node', 'when: probe.changed'),
-    );
-    expect(warningsOf(only(), one)).toEqual([
-      expect.stringMatching(/^one.yaml:5: .*ask has not been approved/),
-    ]);
-    expect(warningsOf(planText('lockstep: true', loop()), one)).toEqual([]);
-  });
+test('a loop, and a step on some of its nodes, are no hazard', () => {
+  expect(warningsOf(planText('', step('fetch', 'a, b, c'), loop(), step('after', 'a')))).toEqual([]);
 });
 
 test('a loop that an older command has cancelled is not resumed, because nobody knows which nodes are half-way', () => {

@@ -1,7 +1,7 @@
 /** A node that was left half-way goes first in any loop that selects it. If none does, the run fails and names it. */
 import { describe, expect, test } from 'vitest';
 import { rolledNodes } from '../../../../src/orchestration/plans/engine/half-way.ts';
-import { loop, planText, Rollout, runOf, started, step, subPlan } from './support.ts';
+import { loop, planText, Rollout, started, step, storedRunOf, subPlan } from './support.ts';
 
 const nodes = ['a', 'b', 'c'];
 const lockstep = (...steps: readonly string[]): string => planText('lockstep: true', ...steps);
@@ -44,7 +44,7 @@ describe.each(['', 'max_failures: 100%', 'catch_errors: true'])(
       ['ok', 'changed', 'failed'],
     ] as const)('if the condition probe.%s has become false', (is, before, after) => {
       const probe = step('probe', 'lb', 'catch_errors: true', 'repeat_on_resume: true');
-      const first = started(lockstep(probe, loop(`when: probe.${is}`, ...more)));
+      const first = new Rollout(storedRunOf(lockstep(probe, loop(`when: probe.${is}`, ...more))));
       first.end('probe lb', before);
       const second = cancelledAtB(first);
       second.end('probe lb', after);
@@ -91,7 +91,7 @@ test('a run that fails above the loop reports that failure, and starts no rollba
 
 test('a dry run leaves no node half-way', () => {
   const probe = step('probe', 'lb', 'catch_errors: true', 'repeat_on_resume: true');
-  const first = new Rollout({ ...runOf(lockstep(probe, loop('when: probe.failed'))), noop: true });
+  const first = new Rollout({ ...storedRunOf(lockstep(probe, loop('when: probe.failed'))), noop: true });
   first.finish('probe lb', 'web.update@a a');
   const second = first.resumed();
   second.finish();
@@ -121,12 +121,12 @@ describe('an earlier loop', () => {
   });
 
   test('takes a node that a rollback has left drained, although its version is new by now', () => {
-    const version = step('version', 'a, b, c');
+    const version = step('version', 'a, b, c', 'repeat_on_resume: false');
     const first = started(
       lockstep(
         version,
         loop('when: version.output == 1'),
-        otherLoop('undo', 'when: web.failed').replace('[a, b, c]', '[b, a]'),
+        otherLoop('undo', 'when: [version.ok, web.failed]').replace('[a, b, c]', '[b, a]'),
       ),
     );
     for (const node of nodes) first.print(`version ${node}`, '1');
@@ -193,7 +193,7 @@ describe('a later loop', () => {
 test('a node that starts over after its cleanup is stopped again before it is upgraded', () => {
   const old = 'when: version.output != 2';
   const one = subPlan(
-    step('version', '$node'),
+    step('version', '$node', 'repeat_on_resume: false'),
     step('stop', '$node', old),
     step('upgrade', '$node', old),
     step('start', '$node', 'always: true'),

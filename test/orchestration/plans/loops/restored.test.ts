@@ -56,7 +56,11 @@ describe.each([
 
   test('a node is compared again, so a former leader does not switch over twice', () => {
     const run = started(
-      planText(lockstep, step('role', 'a'), step('switch', 'a', 'when: role.output == leader')),
+      planText(
+        lockstep,
+        step('role', 'a', 'repeat_on_resume: false'),
+        step('switch', 'a', 'when: role.output == leader'),
+      ),
     );
     run.print('role a', 'leader');
     run.begin('switch a');

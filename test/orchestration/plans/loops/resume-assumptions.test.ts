@@ -8,7 +8,7 @@ const lockstep = (...steps: readonly string[]): string => planText('lockstep: tr
 const repeat = 'repeat_on_resume: true';
 const own = (name: string, ...more: readonly string[]): string => step(name, '$node', ...more);
 const member = subPlan(own('stop'), own('install'), own('start'));
-const limited = (name: string): string => step(name, 'a, b', 'concurrency: 1');
+const limited = (name: string): string => step(name, 'a, b', 'concurrency: 1', 'wait_for_all: true');
 
 const resumedAfter = (run: Rollout, ...orders: readonly string[]): Rollout => {
   for (const order of orders) run.end(order);
@@ -129,7 +129,10 @@ describe('the remaining work', () => {
   });
 
   test("has a loop's comparison on each step of its sub-plan", () => {
-    const main = lockstep(step('role', 'a, b, c'), loop('when: role.output == leader'));
+    const main = lockstep(
+      step('role', 'a, b, c', 'repeat_on_resume: false'),
+      loop('when: role.output == leader'),
+    );
     expect(linesOf(resumedAfter(started(main, subPlan(own('switch'))))).at(-1)).toBe(
       'web.switch, a, b, c (where role.output == leader): run work',
     );

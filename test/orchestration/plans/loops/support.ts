@@ -33,13 +33,19 @@ export const drainAndUpdate = subPlan(
   step('update', '$node'),
 );
 
-export const compiled = (main: string, one = drainAndUpdate, nodes = ['a', 'b', 'c', 'lb']): CompiledPlan =>
+export const compiled = (
+  main: string,
+  one = drainAndUpdate,
+  nodes = ['a', 'b', 'c', 'lb'],
+  isStored = false,
+): CompiledPlan =>
   compilePlan(
     { read: (name) => ({ file: `${name}.yaml`, content: Buffer.from(name === 'main' ? main : one) }) },
     'main',
     {
       parameters: {},
       nodes: nodes.map((name) => ({ name })),
+      isStored,
     },
   );
 
@@ -53,6 +59,9 @@ export const runOf = (...files: Parameters<typeof compiled>): PlanRun => {
   if (!result.ok) throw new Error(result.problems.map(planProblemText).join('\n'));
   return { plan: result.plan, noop: false, skip: [] };
 };
+
+/** For a plan with a hazard, which only a schedule or a publication can still have. */
+export const storedRunOf = (main: string): PlanRun => runOf(main, undefined, undefined, /* isStored */ true);
 
 const valueOf = <T>(read: { ok: true; value: T } | { ok: false; problem: string }): T => {
   if (!read.ok) throw new Error(read.problem);

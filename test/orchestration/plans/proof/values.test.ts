@@ -204,7 +204,7 @@ test("a step's result counts as the requester's value", () => {
   const plan = (type: string, parameter: string): string => `
 parameters: { v: { type: ${type} } }
 steps:
-  - { name: build, command: build $v, targets: web1 }
+  - { name: build, command: build $v, targets: web1, repeat_on_resume: false }
   - { name: run, task: shop, parameters: { ${parameter}: $build.output }, when: build.output != $v, targets: web1 }`;
   expect(proved(plan(word, 'command')).problems).toContain('could shape the result of step build');
   expect(proved(plan('"Enum[a, b]"', 'command')).proof?.steps[1]?.work).toEqual([

@@ -1,4 +1,4 @@
-/** Warns of a rollback that runs when nothing has changed, a step that restores the wrong state, and a loop that is mistaken for a rollback. */
+/** Finds a rollback that runs when nothing has changed, a step that restores the wrong state, and a loop that is mistaken for a rollback. */
 import { isProgram } from '../../orders/work.ts';
 import { draftIn } from '../outline.ts';
 import { awaitedByItem } from './conditions.ts';
@@ -20,7 +20,7 @@ const mayChangeValue = (other: Entry, source: Entry, user: Entry): boolean => {
 };
 
 /** Results are not kept for a resumed run, so the step that noted the old state runs again, and finds the new one. */
-const warnOfValueReadAgain = (user: Entry, above: readonly Entry[]): void => {
+const reportValueReadAgain = (user: Entry, above: readonly Entry[]): void => {
   for (const step of new Set(draftIn(user.item)?.values?.map((value) => value.step))) {
     const source = above.find(({ name }) => name === step);
     if (source === undefined || repeatOf(source) === true) continue;
@@ -28,7 +28,7 @@ const warnOfValueReadAgain = (user: Entry, above: readonly Entry[]): void => {
       .slice(above.indexOf(source) + 1)
       .findLast((other) => mayChangeValue(other, source, user));
     if (change === undefined) continue;
-    user.item.part.reportWarning(
+    user.item.part.hazard(
       `a resumed run repeats step ${step}, and so can give this step a value from after step ${change.name}: pass the old value as a parameter of the plan, or make step ${step} return the same value each time, and confirm that with repeat_on_resume: true on it`,
     );
   }
@@ -44,7 +44,7 @@ const mayBeProbe = (entry: Entry): boolean =>
     );
   });
 
-const warnOfLoopAfterProbe = (entry: Entry, above: readonly Entry[]): void => {
+const reportLoopAfterProbe = (entry: Entry, above: readonly Entry[]): void => {
   const loop = withInner(entry).find((each) => isLoopEntry(each) && !each.isNoop);
   if (loop === undefined) return;
   for (const probe of failuresTestedBy(entry, above)) {
@@ -52,7 +52,7 @@ const warnOfLoopAfterProbe = (entry: Entry, above: readonly Entry[]): void => {
     if (!catchesErrors(probe) || !mayBeProbe(probe) || isConfirmed) continue;
     entry.item.part
       .field('when')
-      ?.reportWarning(
+      ?.hazard(
         `${probe.name}.failed makes the loop ${loop.name} a rollback, so a resumed run repeats the nodes that it has finished: let step ${probe.name} print its answer and compare ${probe.name}.output, or confirm a rollback with repeat_on_resume: false on that step`,
       );
   }
@@ -102,7 +102,7 @@ const failureBeforeChange = (
   return guards.some((guard) => guard === cause || awaits(guard, cause.name)) ? undefined : [cause, first];
 };
 
-const warnOfNeedlessRollback = (undo: Entry, above: readonly Entry[], awaits: Awaits): void => {
+const reportNeedlessRollback = (undo: Entry, above: readonly Entry[], awaits: Awaits): void => {
   const earlierParts = above.filter((entry) => entry.isRollback && awaits(undo, entry.name));
   const parts = [...earlierParts, undo].flatMap(withInner);
   // A person who is asked first can see what has failed.
@@ -119,23 +119,23 @@ const warnOfNeedlessRollback = (undo: Entry, above: readonly Entry[], awaits: Aw
         : `write when: [${cause.name}.ok, ${tested.name}.failed]`;
     undo.item.part
       .field('when')
-      ?.reportWarning(
+      ?.hazard(
         `${tested.name}.failed is also true if step ${cause.name} fails, so this step can run although step ${change.name} never started: ${remedy}, or, if that is intended, move both steps into a sub-plan and test that`,
       );
   }
 };
 
 /** `entries` are those of one plan file. */
-export const warnOfRollbacks = (entries: readonly Entry[]): void => {
+export const reportRollbacks = (entries: readonly Entry[]): void => {
   let awaited: ReturnType<typeof awaitedByItem> | undefined;
   const awaits: Awaits = (entry, name) =>
     (awaited ??= awaitedByItem(entry.siblings)).get(entry.name)?.has(name) === true;
   for (const [index, entry] of entries.entries()) {
-    warnOfRollbacks(entry.inside);
+    reportRollbacks(entry.inside);
     const above = entries.slice(0, index);
-    warnOfValueReadAgain(entry, above);
+    reportValueReadAgain(entry, above);
     if (!entry.isRollback && !isCleanup(entry)) continue;
-    warnOfLoopAfterProbe(entry, above);
-    warnOfNeedlessRollback(entry, above, awaits);
+    reportLoopAfterProbe(entry, above);
+    reportNeedlessRollback(entry, above, awaits);
   }
 };

@@ -1,6 +1,6 @@
 /**
  * Guesses what a step is for from its words. To the engine, "check, drain, update" and "drain, update, enable" are the same plan, but only
- * one of them is safe if its first step is repeated. A guess decides only whether there is a warning.
+ * one of them is safe if its first step is repeated. A guess decides only whether a plan is refused, and its author can overrule it.
  */
 import { workText } from '../../orders/work-text.ts';
 import { draftIn } from '../outline.ts';
@@ -72,10 +72,6 @@ export const isActivation = (entry: Entry): boolean =>
   actionOf(entry) === 'reboot' ||
   isNamed(/^((re)?start|reload|reboot|enable|undrain|uncordon)$/)(entry);
 
-/** Its name says that it only tells people what has happened. A noun, as in `unmute_alerts`, says nothing of the kind. */
-export const beginsAsReport = ({ name }: Entry): boolean =>
-  /^(notify|report|collect|tell)$/.test(wordsIn(name)[0] ?? '');
-
 /** A step for a failure that is about telling people. */
 const isReport = isNamed(/^(notify|alert|page|report|log|collect|diagnos.*|tell|mail|status|summary)s?$/);
 
@@ -91,13 +87,6 @@ export const isUndoing = (entry: Entry): boolean =>
   (actionOf(entry) === 'apply' ||
     isDisruptive(entry) ||
     [...wordsOf(entry)].some((word) => undoWord.test(word)));
-
-/** It takes work away from a node. */
-export const isPreparation = (entry: Entry): boolean =>
-  isDrain(entry) ||
-  [...wordsOf(entry)].some((word) =>
-    /^(evacuate|empty|move|demote|stepdown|(switch|fail|hand)over)$/.test(word),
-  );
 
 /** Whether it, or a step inside it, visibly interrupts a service. */
 export const isDisruptive = (entry: Entry): boolean =>

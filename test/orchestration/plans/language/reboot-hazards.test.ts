@@ -1,20 +1,14 @@
 /** A limit does not cover a reboot that a step's command only requests. */
 import { expect, test } from 'vitest';
-import {
-  compilePlan,
-  nodesWithoutCluster,
-  planProblemText,
-} from '../../../../src/orchestration/plans/index.ts';
-import { accepted, planText } from './support/written-plans.ts';
-
-const warningsOf = (keywords: string, subPlans: Readonly<Record<string, string>> = {}): readonly string[] =>
-  accepted(planText(undefined, `name: boot, ${keywords}`), subPlans).warnings.map(planProblemText);
+import { hazardsOf } from './support/hazards.ts';
+import { planText } from './support/written-plans.ts';
 
 const member = `parameters: { node: { type: String } }\n${planText(undefined, 'name: down, command: reboot, targets: $node')}`;
+const textsOf = (keywords: string) => ({ main: planText(undefined, `name: boot, ${keywords}`), member });
 const remedy = expect.stringContaining('use the action reboot instead') as string;
 
-test('the warning names the turn and the action', () => {
-  expect(warningsOf('command: shutdown -r +1, targets: [a], turn: galera')).toEqual([
+test('the error names the turn and the action', () => {
+  expect(hazardsOf(textsOf('command: shutdown -r +1, targets: [a], turn: galera'))).toEqual([
     'main.yaml:3: step boot, command: returns before the machine has rebooted, so turn galera is released too early and several nodes can be down at once: use the action reboot instead (reboot: true, or reboot: if_required), which waits until the node is back',
   ]);
 });
@@ -24,15 +18,9 @@ test.each([
   'command: needs-restarting -r || reboot, targets: [a, b], turn: galera',
   'command: reboot, reboot: if_required, targets: [a, b], turn: galera',
   'plan: member, for_each: { node: [a, b] }',
-])('%s gets one warning', (keywords) => {
-  expect(warningsOf(keywords, { member })).toEqual([remedy]);
-});
-
-test('a loop over a selector gets it without a cluster', () => {
-  const main = planText(undefined, 'name: boot, plan: member, for_each: { node: db* }');
-  const read = (name: string) => ({ file: name, content: Buffer.from(name === 'member' ? member : main) });
-  const result = compilePlan({ read }, 'main', { parameters: {}, nodes: nodesWithoutCluster });
-  expect(result.ok && result.warnings.map(planProblemText)).toEqual([remedy]);
+  "plan: member, for_each: { node: '*' }",
+])('%s is refused', (keywords) => {
+  expect(hazardsOf(textsOf(keywords))).toEqual([remedy]);
 });
 
 test.each([
@@ -43,6 +31,8 @@ test.each([
   'command: reboot, targets: [a, b]',
   'command: reboot, targets: [a, b], concurrency: 2',
   'plan: member, for_each: { node: [a] }',
-])('%s gets none', (keywords) => {
-  expect(warningsOf(keywords, { member })).toEqual([]);
+  "command: reboot, targets: '*', concurrency: 100%",
+  "plan: member, for_each: { node: '*' }, concurrency: 100%",
+])('%s is accepted', (keywords) => {
+  expect(hazardsOf(textsOf(keywords))).toEqual([]);
 });

@@ -1,8 +1,8 @@
-/** Warns where a resumed run repeats one step, but not another that belongs to it. */
+/** Finds where a resumed run may act on the wrong answer of a probe, or repeats one step but not another that belongs to it. */
 import { draftIn } from '../outline.ts';
 import { courseOf, isCleanup, isLoopEntry, isWork, repeatOf, shareNodes, withInner } from './entries.ts';
 import type { Entry } from './entries.ts';
-import { isDisruptive, isPreparation, reverses } from './purposes.ts';
+import { isDisruptive, reverses } from './purposes.ts';
 
 /** How the entry's `when` uses the probe, as a string that is empty if it does not. */
 const testsOf = ({ item }: Entry, probe: Entry): string => {
@@ -10,21 +10,19 @@ const testsOf = ({ item }: Entry, probe: Entry): string => {
   return tests.length === 0 ? '' : JSON.stringify(tests);
 };
 
-/** A step that a resumed run asks again: for its result, or for its outcome, as in `when: has_guests.ok`. */
+/** A step whose new answer a resumed run uses: its result, or its outcome, as in `when: has_guests.ok`. */
 const isProbe = (entry: Entry): boolean =>
-  entry.isUsed || (repeatOf(entry) === true && (entry.isNoop || draftIn(entry.item)?.catchErrors === true));
+  repeatOf(entry) === true && (entry.isUsed || entry.isNoop || draftIn(entry.item)?.catchErrors === true);
 
 /**
- * "If it has guests, evacuate; then upgrade" has the same form as "if it is old, upgrade; then enable", which is safe. So two of three signs
- * must show a preparation: the author expects the answer to change, the conditional steps are not the disruptive ones, and a later step is.
- * "If it is old, upgrade; then reboot" has the last two, so without the first, the words must show it too.
+ * "If it has guests, evacuate; then upgrade" has the same form as "if it is old, upgrade; then enable", which is safe. In the safe plan, only
+ * the conditional steps interrupt a service.
  */
-const isPreparedFor = (probe: Entry, conditional: readonly Entry[], work: Entry): boolean =>
-  (repeatOf(probe) === true || conditional.some(isPreparation)) &&
-  [repeatOf(probe) === true, !conditional.some(isDisruptive), isDisruptive(work)].filter(Boolean).length >= 2;
+const isPreparedFor = (conditional: readonly Entry[], work: Entry): boolean =>
+  !conditional.some(isDisruptive) || isDisruptive(work);
 
 /** `following` come after `entries`, in the plans around them. In a loop, all steps concern the loop's node, wherever they run. */
-const warnOfPreparations = (
+const reportPreparations = (
   entries: readonly Entry[],
   following: readonly Entry[],
   isInLoop: boolean,
@@ -34,8 +32,8 @@ const warnOfPreparations = (
     ...following,
   ];
   for (const entry of entries.filter((each) => each.inside.length > 0 && isWork(each)))
-    if (isLoopEntry(entry)) warnOfPreparations(entry.inside, [], true);
-    else warnOfPreparations(entry.inside, after(entry), isInLoop);
+    if (isLoopEntry(entry)) reportPreparations(entry.inside, [], true);
+    else reportPreparations(entry.inside, after(entry), isInLoop);
 
   for (const probe of entries.filter(isProbe)) {
     const conditional = entries.filter((entry) => isWork(entry) && testsOf(entry, probe) !== '');
@@ -46,24 +44,23 @@ const warnOfPreparations = (
       (entry) =>
         isWork(entry) &&
         !entry.item.when.some(({ step }) => conditional.some(({ name }) => name === step)) &&
-        isPreparedFor(probe, conditional, entry) &&
+        isPreparedFor(conditional, entry) &&
         (isInLoop || isDisruptive(entry) || shareNodes(entry, probe) || shareNodes(entry, last)),
     );
     if (work === undefined) continue;
-    const onProbe = repeatOf(probe) === true ? '' : ` and on step ${probe.name}`;
     for (const step of courseOf(conditional))
       if (isWork(step) && !isLoopEntry(step) && !step.isUsed && repeatOf(step) === undefined)
-        step.item.part.reportWarning(
-          `a resumed run repeats step ${probe.name}, but not this step where it has succeeded, even if it is needed again before step ${work.name}: set repeat_on_resume: true on this step${onProbe}, or repeat_on_resume: false if once is enough`,
+        step.item.part.hazard(
+          `a resumed run repeats step ${probe.name}, but not this step where it has succeeded, even if it is needed again before step ${work.name}: set repeat_on_resume: true on this step, or repeat_on_resume: false if once is enough`,
         );
   }
 };
 
 /** `course` has the steps outside all loops, or those of one loop. */
-const warnOfRepeatedDrains = (course: readonly Entry[]): void => {
+const reportRepeatedDrains = (course: readonly Entry[]): void => {
   for (const [index, drain] of course.entries()) {
     if (!isWork(drain)) continue;
-    if (isLoopEntry(drain)) warnOfRepeatedDrains(courseOf(drain.inside));
+    if (isLoopEntry(drain)) reportRepeatedDrains(courseOf(drain.inside));
     if (repeatOf(drain) !== true || drain.isUsed) continue;
     const isOpposite = reverses(drain);
     const isEnable = (entry: Entry): boolean =>
@@ -72,17 +69,17 @@ const warnOfRepeatedDrains = (course: readonly Entry[]): void => {
     const enables = later.filter((entry) => !isLoopEntry(entry) && isEnable(entry));
     if (enables.some((entry) => isCleanup(entry) || repeatOf(entry) !== undefined)) continue;
     const enable = enables.at(-1);
-    if (enable === undefined) warnOfEnableInLoop(drain, later, isEnable);
+    if (enable === undefined) reportEnableInLoop(drain, later, isEnable);
     // Once the last step has succeeded on its only node, nothing is left to resume.
     else if (enable !== course.at(-1) || enable.hasSeveralTargets())
-      enable.item.part.reportWarning(
+      enable.item.part.hazard(
         `a resumed run repeats step ${drain.name}, but not this step where it has succeeded, so step ${drain.name} can stay in effect: set repeat_on_resume: true on this step too, or repeat_on_resume: false if it does not reverse that step`,
       );
   }
 };
 
 /** A node that has finished a loop repeats none of its steps, whatever they say. */
-const warnOfEnableInLoop = (
+const reportEnableInLoop = (
   drain: Entry,
   later: readonly Entry[],
   isEnable: (entry: Entry) => boolean,
@@ -94,13 +91,26 @@ const warnOfEnableInLoop = (
     if (enable === undefined || hasOwnDrain || repeatOf(enable) === false) continue;
     drain.item.part
       .field('repeat_on_resume')
-      ?.reportWarning(
+      ?.hazard(
         `a resumed run repeats this step, but not step ${enable.name} for the nodes that have finished the loop ${loop.name}: remove repeat_on_resume here, or set repeat_on_resume: false on step ${enable.name} if it does not reverse this step`,
       );
   }
 };
 
-export const warnOfRepeats = (entries: readonly Entry[]): void => {
-  warnOfPreparations(entries, [], false);
-  warnOfRepeatedDrains(courseOf(entries));
+/** Only the author knows whether an answer can change by itself. A cleanup is always repeated, and so are the steps inside it. */
+const reportComparedSteps = (entries: readonly Entry[]): void => {
+  const compared = new Set(entries.flatMap(({ item }) => item.comparisons.map(({ step }) => step)));
+  for (const entry of entries.filter((each) => !isCleanup(each))) {
+    reportComparedSteps(entry.inside);
+    if (compared.has(entry.name) && repeatOf(entry) === undefined)
+      entry.item.part.hazard(
+        'its result is compared, and may differ when a run is resumed: set repeat_on_resume: true to use the new result, as for a role that can change by itself, or repeat_on_resume: false to keep the first, as for a version that this plan changes',
+      );
+  }
+};
+
+export const reportRepeats = (entries: readonly Entry[]): void => {
+  reportComparedSteps(entries);
+  reportPreparations(entries, [], false);
+  reportRepeatedDrains(courseOf(entries));
 };

@@ -1,13 +1,22 @@
 /**
- * Warns of consecutive limited steps that read as if each node went through all of them before the next node starts. A step is limited if
+ * Finds consecutive limited steps that read as if each node went through all of them before the next node starts. A step is limited if
  * `concurrency` or a turn lets only some of its nodes work at once. An `Item` is one entry in a list of steps.
  */
 import { concurrencyOf } from '../../engine/rules.ts';
 import { failuresByItem } from '../lockstep.ts';
 import { isSkipped } from '../outline.ts';
 import type { Item } from '../outline.ts';
-import type { StepDraft } from '../step.ts';
+import type { YamlPart } from '../parts.ts';
+import { concurrencyIn, type StepDraft } from '../step.ts';
 import { areAlternatives, awaitedByItem } from './conditions.ts';
+import type { NodesOfTarget } from './entries.ts';
+
+/** The step with the nodes that its targets stand for. A `concurrency` such as `25%` is a share of those nodes. */
+export const onRealNodes = (draft: StepDraft, part: YamlPart, nodesOf: NodesOfTarget): StepDraft => {
+  const targets = draft.targets.flatMap(nodesOf);
+  const concurrency = concurrencyIn(part.field('concurrency'), targets.length);
+  return { ...draft, targets, ...(concurrency !== undefined && { concurrency }) };
+};
 
 export const isLimited = (step: StepDraft): boolean =>
   !step.noop && concurrencyOf(step) < step.targets.length;
@@ -60,12 +69,12 @@ const areSeparateRollouts = (sequence: readonly LimitedItem[]): boolean => {
   return sequence.length === 2 && sequence.every(isComplete) && (second?.waitForAll === true || shareTurn);
 };
 
-export const warnOfLimitedSequences = (items: readonly Item[]): void => {
+export const reportLimitedSequences = (items: readonly Item[]): void => {
   for (const sequence of sequencesIn(items)) {
     const [first] = sequence;
     if (first === undefined || areSeparateRollouts(sequence)) continue;
     const last = sequence.at(-1)?.item.name;
-    first.item.part.reportWarning(
+    first.item.part.hazard(
       `its limit of ${concurrencyOf(first.draft)} at a time covers only this step, so all nodes can be past it before the first has finished step ${last}: move these steps into a sub-plan with for_each, or confirm this with wait_for_all: true on the later ones`,
     );
   }

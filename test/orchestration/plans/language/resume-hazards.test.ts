@@ -1,12 +1,8 @@
-/** A plan that goes wrong after a failure gets a warning. The engine shows that it does go wrong, and that the remedy puts it right. */
+/** A plan that goes wrong after a failure is refused. The engine shows that a stored copy does go wrong, and that the remedy puts it right. */
 import { describe, expect, test } from 'vitest';
-import {
-  nodesWithoutCluster,
-  planProblemText,
-  provePlan,
-  type PlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
-import { compiledPlan, sourcesOf, StandInSite, type PlanTexts } from './support/stand-in-site.ts';
+import type { PlanRun } from '../../../../src/orchestration/plans/index.ts';
+import { hazardsOf } from './support/hazards.ts';
+import { compiledPlan, StandInSite, type PlanTexts } from './support/stand-in-site.ts';
 
 type Steps = readonly string[];
 
@@ -15,6 +11,7 @@ const repeat = 'repeat_on_resume: true';
 const once = 'repeat_on_resume: false';
 const always = 'always: true';
 const caught = 'catch_errors: true';
+const approval = 'name: gate, approve: Go?';
 const check = 'check: { command: healthy }';
 
 /** The step's name is its command, unless it has one after a colon. */
@@ -46,8 +43,11 @@ const textsOf = ({ main, one = [], sub = [] }: Plans, head = 'lockstep: true'): 
   };
 };
 
-const compile = (plans: Plans, head?: string): ReturnType<typeof compiledPlan> =>
-  compiledPlan(textsOf(plans, head), 'main', { parameters: {}, nodes });
+const runOf = (plans: Plans, head?: string, isStored = false): PlanRun =>
+  compiledPlan(textsOf(plans, head), 'main', { parameters: {}, nodes, isStored }).run;
+
+const errorsOf = (plans: Plans, head?: string): readonly string[] =>
+  hazardsOf(textsOf(plans, head), { nodes, parameters: { node: 'web1' } });
 
 const shapes: readonly (readonly [string, (steps: Steps) => Plans])[] = [
   ['a plan', (steps) => ({ main: steps })],
@@ -83,8 +83,8 @@ class Shop {
 
 interface Hazard {
   readonly what: string;
-  readonly warned: Plans;
-  readonly warning: string;
+  readonly refused: Plans;
+  readonly error: string;
   readonly remedied: readonly Plans[];
   /** The author states that the plan is meant as it is. */
   readonly confirmed?: Plans;
@@ -123,13 +123,38 @@ const noted = (probe: string): Steps => [
 
 const refill = ({ guests }: Shop): unknown => guests.add('web1');
 
+/** A plan that needs `repeat_on_resume` on one step. */
+const withKeyword = (
+  plans: (...more: Steps) => Plans,
+): Pick<Hazard, 'refused' | 'remedied' | 'confirmed'> => ({
+  refused: plans(),
+  remedied: [plans(repeat)],
+  confirmed: plans(once),
+});
+
 const hazardsIn = (shape: (steps: Steps) => Plans): readonly Hazard[] => [
+  {
+    what: 'a comparison does not say which answer a resumed run uses',
+    ...withKeyword((...more) =>
+      shape([
+        onNode('guests', ...more),
+        onNode('upgrade', 'when: guests.output == 0', check),
+        onNode('postpone', 'when: guests.output != 0'),
+      ]),
+    ),
+    error: 'step guests: its result is compared',
+    story: (shop, run) => {
+      shop.guests.clear();
+      failAndResume('web1: healthy', refill)(shop, run);
+    },
+    harm: 'web1 upgraded with guests',
+  },
   ...['when: deploy.failed', always].map((when): Hazard => {
     const probe = (command: string, ...more: Steps): string => onNode(`before: ${command}`, ...more);
     return {
       what: `a step with ${when} restores a value that was read before the change`,
-      warned: shape([probe('version'), ...release('$before.output', when)]),
-      warning:
+      refused: shape([probe('version'), ...release('$before.output', when)]),
+      error:
         'step undo: a resumed run repeats step before, and so can give this step a value from after step deploy',
       remedied: [
         shape([probe('saved-version', repeat), ...release('$before.output', when)]),
@@ -145,8 +170,8 @@ const hazardsIn = (shape: (steps: Steps) => Plans): readonly Hazard[] => [
   }),
   {
     what: 'an ordinary step puts back a value that was read before the change',
-    warned: shape(noted(onNode('before: version'))),
-    warning:
+    refused: shape(noted(onNode('before: version'))),
+    error:
       'step put_back: a resumed run repeats step before, and so can give this step a value from after step work',
     remedied: [shape(noted(onNode('before: saved-version', repeat)))],
     story: (shop, run) => {
@@ -158,18 +183,18 @@ const hazardsIn = (shape: (steps: Steps) => Plans): readonly Hazard[] => [
   ...(
     [
       ['a repeated result', [onNode('guests', repeat)], 'guests.output != 0', []],
-      ['any result, before a step with a check', [onNode('guests')], 'guests.output != 0', [check]],
+      ['a result, before a step with a check', [onNode('guests', repeat)], 'guests.output != 0', [check]],
       ['a repeated outcome', [onNode('guests: occupied', repeat, caught)], 'guests.ok', []],
     ] as const
   ).map(([what, [probe], when, more]): Hazard => {
-    const host = (first: string, ...own: Steps): Plans =>
-      shape([first, onNode('evacuate', `when: ${when}`, ...own), onNode('upgrade', ...more)]);
+    const host = (...own: Steps): Plans =>
+      shape([probe, onNode('evacuate', `when: ${when}`, ...own), onNode('upgrade', ...more)]);
     return {
       what: `a preparation depends on ${what}`,
-      warned: host(probe),
-      warning: 'step evacuate: a resumed run repeats step guests, but not this step where it has succeeded',
-      remedied: [host(probe.includes(repeat) ? probe : `${probe}, ${repeat}`, repeat)],
-      confirmed: host(probe, once),
+      refused: host(),
+      error: 'step evacuate: a resumed run repeats step guests, but not this step where it has succeeded',
+      remedied: [host(repeat)],
+      confirmed: host(once),
       story: failAndResume('web1: upgrade', refill),
       harm: 'web1 upgraded with guests',
     };
@@ -189,8 +214,8 @@ const hazardsIn = (shape: (steps: Steps) => Plans): readonly Hazard[] => [
       ]);
     return {
       what: `only the drain is repeated, and not the enable when ${what}`,
-      warned: plans(),
-      warning: 'step enable: a resumed run repeats step drain, but not this step where it has succeeded',
+      refused: plans(),
+      error: 'step enable: a resumed run repeats step drain, but not this step where it has succeeded',
       remedied: [plans(repeat)],
       confirmed: plans(once),
       story: failAndResume(failing),
@@ -207,8 +232,8 @@ const hazardsIn = (shape: (steps: Steps) => Plans): readonly Hazard[] => [
       shape(drained(...between, onNode('undo: restart', `when: ${when}`)));
     return {
       what: `a rollback after a drain tests only ${what}`,
-      warned: plans(`${tested}.failed`),
-      warning: `step undo, when: ${tested}.failed is also true if step drain fails, so this step can run although step deploy never started: write when: [drain.ok, ${tested}.failed]`,
+      refused: plans(`${tested}.failed`),
+      error: `step undo, when: ${tested}.failed is also true if step drain fails, so this step can run although step deploy never started: write when: [drain.ok, ${tested}.failed]`,
       remedied: [plans(`[drain.ok, ${tested}.failed]`)],
       story: ({ site }, run) => {
         expect(site.run(run, 'lb1: drain web1')).toBe('failed');
@@ -226,10 +251,20 @@ const rolled = (drain: Steps = [], enable: Steps = []): Steps => [
 
 const cleanedUp = (what: string, plans: Omit<Plans, 'one'>, declined: Steps = [once]): Hazard => ({
   what: `a cleanup undoes the steps of a loop ${what}`,
-  warned: { ...plans, one: rolled() },
-  warning: 'always: a resumed run continues a node where it stopped in the loop roll',
+  refused: { ...plans, one: rolled() },
+  error: 'always: a resumed run continues a node where it stopped in the loop roll',
   remedied: [{ ...plans, one: rolled([repeat], [repeat]) }],
   confirmed: { ...plans, one: rolled(declined) },
+  story: failAndResume('web1: restart'),
+  harm: 'web1 restarted under traffic',
+});
+
+/** No word shows that `report` reverses `raus`. */
+const backIn = step('report: reset', 'lb1', always);
+const undone = (where: string, plans: (out: string) => Plans): Hazard => ({
+  what: `a cleanup undoes a step ${where}`,
+  ...withKeyword((...more) => plans(step('raus: drain web1', 'lb1', ...more))),
+  error: 'step raus: a resumed run omits this step where it has succeeded, even if the cleanup',
   story: failAndResume('web1: restart'),
   harm: 'web1 restarted under traffic',
 });
@@ -237,9 +272,11 @@ const cleanedUp = (what: string, plans: Omit<Plans, 'one'>, declined: Steps = [o
 const update = [onNode('install', check)];
 const probed = (what: string, plans: (probe: string, when: string) => Plans, ...more: Steps): Hazard => ({
   what: `a loop depends on ${what}`,
-  warned: plans(step('current', 'web*', caught, ...more), 'when: current.failed'),
-  warning: 'when: current.failed makes the loop roll a rollback',
-  remedied: [{ main: [step('current: version', 'web*'), loop('when: current.output != new')], one: update }],
+  refused: plans(step('current', 'web*', caught, ...more), 'when: current.failed'),
+  error: 'when: current.failed makes the loop roll a rollback',
+  remedied: [
+    { main: [step('current: version', 'web*', once), loop('when: current.output != new')], one: update },
+  ],
   confirmed: plans(step('current', 'web*', caught, once), 'when: current.failed'),
   story: (shop, run) => {
     failAndResume('web2: install')(shop, run);
@@ -264,6 +301,26 @@ const hazards: readonly Hazard[] = [
   ...shapes.flatMap(([where, shape]) =>
     hazardsIn(shape).map((hazard) => ({ ...hazard, what: `in ${where}, ${hazard.what}` })),
   ),
+  undone('above it', (out) => ({ main: [out, onNode('restart'), backIn] })),
+  undone('in their sub-plan', (out) => ({
+    main: ['name: part, plan: sub'],
+    sub: [out, onNode('restart'), backIn],
+  })),
+  undone('in a sub-plan above it', (out) => ({
+    main: ['name: part, plan: sub', backIn],
+    sub: [out, onNode('restart')],
+  })),
+  undone('above its sub-plan', (out) => ({
+    main: [out, 'name: part, plan: sub'],
+    sub: [onNode('restart'), backIn],
+  })),
+  undone('from a sub-plan', (out) => ({
+    main: [out, onNode('restart'), `name: tidy, plan: sub, ${always}`],
+    sub: [step('rein: reset', 'lb1')],
+  })),
+  undone('below another that is repeated', (out) => ({
+    main: [step('healthy', 'lb1', repeat), out, onNode('restart'), backIn],
+  })),
   cleanedUp('above it', { main: [loop(), step('enable_all: reset', 'lb1', always)] }),
   cleanedUp('in a sub-plan', {
     main: ['name: part, plan: sub', step('enable_all: reset', 'lb1', always)],
@@ -297,61 +354,45 @@ const hazards: readonly Hazard[] = [
   })),
   {
     what: 'a preparation is in a sub-plan of its own',
-    warned: prepared(),
+    refused: prepared(),
     remedied: [prepared(repeat)],
-    warning: 'even if it is needed again before step upgrade',
+    error: 'even if it is needed again before step upgrade',
     story: failAndResume('web1: upgrade', refill),
     harm: 'web1 upgraded with guests',
   },
   {
     what: 'a repeated drain is reversed inside a loop',
-    warned: drainAll(repeat),
-    warning:
-      'but not step enable for the nodes that have finished the loop roll: remove repeat_on_resume here',
+    refused: drainAll(repeat),
+    error: 'but not step enable for the nodes that have finished the loop roll: remove repeat_on_resume here',
     remedied: [drainAll()],
     story: failAndResume('web2: install'),
     harm: 'web1 on lb1 stays drained',
   },
 ];
 
-describe.each(hazards)('if $what', ({ warned, warning, remedied, confirmed, story, harm }) => {
+describe.each(hazards)('if $what', ({ refused, error, remedied, confirmed, story, harm }) => {
   const harmOf = (run: PlanRun): readonly string[] => {
     const shop = new Shop();
     story(shop, run);
     return shop.harm;
   };
 
-  test.each(['lockstep: true', 'lockstep: false', ''])(
-    'with "%s", the plan does harm unless it follows its warning',
+  test.each(['', 'lockstep: false'])(
+    'with "%s", the plan is refused, and the remedy prevents its harm',
     (head) => {
-      const { run, warnings } = compile(warned, head);
-      expect(warnings).toEqual([expect.stringContaining(warning)]);
-      expect(harmOf(run)).toContain(harm);
-      for (const plans of remedied) {
-        const better = compile(plans, head);
-        expect([better.warnings, harmOf(better.run)]).toEqual([[], []]);
-      }
-      if (confirmed !== undefined) expect(compile(confirmed, head).warnings).toEqual([]);
+      expect(errorsOf(refused, head)).toEqual([expect.stringContaining(error)]);
+      expect(harmOf(runOf(refused, head || 'lockstep: true', /* isStored */ true))).toContain(harm);
+      for (const plans of remedied)
+        expect([errorsOf(plans, head), harmOf(runOf(plans, head))]).toEqual([[], []]);
+      if (confirmed !== undefined) expect(errorsOf(confirmed, head)).toEqual([]);
     },
   );
-
-  test('the warning is the same without a cluster, and for publishing', () => {
-    for (const plans of [warned, ...remedied]) {
-      const { warnings } = compile(plans);
-      const offline = compiledPlan(textsOf(plans), 'main', { parameters: {}, nodes: nodesWithoutCluster });
-      expect(offline.warnings).toEqual(warnings);
-      const proved = provePlan(sourcesOf(textsOf(plans)), 'main', { fixed: { node: 'web1' }, nodes });
-      expect((proved.ok ? proved.warnings : proved.problems).map(planProblemText)).toEqual(warnings);
-    }
-  });
 });
 
 describe('a rollback that follows the advice', () => {
   const rollsBack = (plans: Plans, failing: string): boolean => {
-    const { run, warnings } = compile(plans);
-    expect(warnings).toEqual([]);
     const { site } = new Shop();
-    site.run(run, failing);
+    site.run(runOf(plans), failing);
     return site.calls.includes('web1: undo');
   };
 
@@ -369,16 +410,16 @@ describe('a rollback that follows the advice', () => {
         onNode('undo', 'when: deploy.failed', ...more),
       ],
     });
-    expect(compile(plans()).warnings).toEqual([expect.stringContaining('add require: drain')]);
+    expect(errorsOf(plans())).toEqual([expect.stringContaining('add require: drain')]);
     expect(rollsBack(plans('require: drain'), 'lb1: drain web1')).toBe(false);
     const { site } = new Shop();
-    site.run(compile(plans('require: drain')).run, 'web1: serving', 'web1: deploy');
+    site.run(runOf(plans('require: drain')), 'web1: serving', 'web1: deploy');
     expect(site.calls).toEqual(['web1: undo']);
   });
 
   test('can cover several steps on purpose', () => {
     const sub = [onNode('install'), onNode('configure')];
-    expect(compile({ main: [...sub, onNode('undo', 'when: configure.failed')] }).warnings).toHaveLength(1);
+    expect(errorsOf({ main: [...sub, onNode('undo', 'when: configure.failed')] })).toHaveLength(1);
     const main = ['name: change, plan: sub', onNode('undo', 'when: change.failed')];
     expect(['web1: install', 'web1: configure'].map((call) => rollsBack({ main, sub }, call))).toEqual([
       true,
@@ -390,7 +431,7 @@ describe('a rollback that follows the advice', () => {
 const old = 'when: version.output != new';
 const undo = (when: string, targets = '$node'): string => step('undo', targets, `when: ${when}`);
 
-describe.each(shapes)('in %s, there is no warning for', (_, shape) => {
+describe.each(shapes)('in %s, there is no hazard in', (_, shape) => {
   test.each<[string, Steps]>([
     [
       'a notification of any failure',
@@ -398,10 +439,20 @@ describe.each(shapes)('in %s, there is no warning for', (_, shape) => {
     ],
     [
       'an upgrade where it is needed, and then a reboot',
-      [onNode('version'), onNode('upgrade', old), 'name: boot, reboot: true, targets: $node'],
+      [onNode('version', once), onNode('upgrade', old), 'name: boot, reboot: true, targets: $node'],
     ],
-    ['a cleanup that only reports', [onNode('fetch'), onNode('deploy'), onNode('collect_logs', always)]],
-    ['an update where the version is old', [onNode('version'), onNode('install', old), onNode('smoke')]],
+    ['a cleanup that undoes nothing', [onNode('fetch', once), onNode('deploy'), onNode('logs', always)]],
+    ['a cleanup below one step', [onNode('deploy'), undo('deploy.failed'), onNode('tidy', always)]],
+    ['a cleanup on other nodes', [onNode('fetch'), onNode('deploy'), step('report', 'mon1', always)]],
+    [
+      'a cleanup that changes nothing',
+      [onNode('fetch'), onNode('deploy'), onNode('look', always, 'noop: true')],
+    ],
+    ['a compared cleanup', [onNode('version', always), onNode('tidy', old, always)]],
+    [
+      'an update where the version is old',
+      [onNode('version', once), onNode('install', old), onNode('smoke')],
+    ],
     [
       'a checked update, asked again',
       [onNode('version', repeat), onNode('install', old, check), onNode('smoke')],
@@ -410,7 +461,7 @@ describe.each(shapes)('in %s, there is no warning for', (_, shape) => {
       'a stop and an update with the same comparison',
       [
         onNode('version', repeat),
-        onNode('stop', old),
+        onNode('stop', old, repeat),
         onNode('install', old, check),
         onNode('start', always),
       ],
@@ -426,7 +477,7 @@ describe.each(shapes)('in %s, there is no warning for', (_, shape) => {
     ],
     [
       'a restart after a change',
-      [onNode('version'), onNode('install', old), onNode('restart', 'when: install.changed', check)],
+      [onNode('version', once), onNode('install', old), onNode('restart', 'when: install.changed', check)],
     ],
     ['a repeated health check', [onNode('healthy', repeat), ...rolled(), onNode('smoke')]],
     [
@@ -439,7 +490,7 @@ describe.each(shapes)('in %s, there is no warning for', (_, shape) => {
     ['a rollback after a restart', [onNode('install'), onNode('restart'), undo('restart.failed')]],
     [
       'a rollback behind an approval',
-      [onBalancer('drain'), 'name: gate, approve: Go?', onNode('deploy'), undo('deploy.failed')],
+      [onBalancer('drain'), approval, onNode('deploy'), undo('deploy.failed')],
     ],
     [
       'a rollback that asks first',
@@ -485,7 +536,7 @@ describe.each(shapes)('in %s, there is no warning for', (_, shape) => {
       ],
     ],
   ])('%s', (_what, steps) => {
-    expect(compile(shape(steps)).warnings).toEqual([]);
+    expect(errorsOf(shape(steps))).toEqual([]);
   });
 });
 
@@ -499,6 +550,18 @@ test.each<[string, Plans]>([
         step('rest', 'web2'),
         undo('rest.failed', 'web*'),
       ],
+    },
+  ],
+  ['a cleanup inside a loop', { main: [loop()], one: rolled([], [always]) }],
+  [
+    'a cleanup inside a cleanup',
+    { main: [onNode('deploy'), `name: tidy, plan: sub, ${always}`], sub: rolled([], [always]) },
+  ],
+  [
+    'a cleanup inside a rollback',
+    {
+      main: [onNode('deploy'), 'name: undo, plan: sub, when: deploy.failed'],
+      sub: [onNode('downgrade'), onNode('tidy', always)],
     },
   ],
   [
@@ -540,6 +603,17 @@ test.each<[string, Plans]>([
       sub: rolled(),
     },
   ],
-])('there is no warning for %s', (_, plans) => {
-  expect(compile(plans).warnings).toEqual([]);
+])('there is no hazard in %s', (_, plans) => {
+  expect(errorsOf(plans)).toEqual([]);
+});
+
+test.each<[string, string]>([
+  ['an approval', approval],
+  ['a loop', loop()],
+])('a step is not the last above a cleanup if %s follows it', (_, last) => {
+  expect(
+    errorsOf({ main: [step('mute', 'mon1'), last, step('unmute', 'mon1', always)], one: update }),
+  ).toEqual([
+    'main.yaml:4: step mute: a resumed run omits this step where it has succeeded, even if the cleanup unmute has undone it: set repeat_on_resume: true if a cleanup undoes this step, or else repeat_on_resume: false',
+  ]);
 });

@@ -1,4 +1,4 @@
-/** A plan as its author wrote it, with what the warnings about failures and resumed runs need to know of each step, sub-plan and loop. */
+/** A plan as its author wrote it, with what the checks of failures and resumed runs need to know of each step, sub-plan and loop. */
 import { failuresByItem } from '../lockstep.ts';
 import { draftIn, isSkipped } from '../outline.ts';
 import type { Item } from '../outline.ts';
@@ -69,11 +69,6 @@ export const entriesOf = (rootItems: readonly Item[], nodesOf: NodesOfTarget): r
     const digits = Array.from(bytes.toReversed(), (byte) => byte.toString(16).padStart(2, '0'));
     return BigInt(`0x0${digits.join('')}`);
   };
-  /** A loop of a plan that is being published has real nodes, which stand for nothing else. */
-  const realNodes = (target: string): readonly string[] => {
-    const nodes = nodesOf(target);
-    return nodes.length > 0 ? nodes : [target];
-  };
 
   const read = (items: readonly Item[], isNoopAround: boolean, loopTargets: readonly string[]): Entry[] => {
     const failures = failuresByItem(items);
@@ -89,7 +84,7 @@ export const entriesOf = (rootItems: readonly Item[], nodesOf: NodesOfTarget): r
       const isNoop = isNoopAround || group?.noop === true || draft?.noop === true;
       const inside = read(group?.items ?? [], isNoop, loop?.draft.targets ?? loopTargets);
       const ownNodes = (): readonly string[] =>
-        (targets.some(isLoopNode) ? [...targets, ...loopTargets] : targets).flatMap(realNodes);
+        (targets.some(isLoopNode) ? [...targets, ...loopTargets] : targets).flatMap(nodesOf);
       return {
         name,
         item,
