@@ -125,8 +125,8 @@ export interface Step {
   /** A node that is slow to start is overtaken only as far as `maxFailures` allows. */
   readonly keepsOrder?: boolean;
   /**
-   * With `waitForAll`: a node is left out if a required step has succeeded without it. That is no failure of this step, unless all its
-   * nodes are left out. Set only below a step that tolerates failures, because such a run needs an envelope.
+   * With `waitForAll`: a node is left out if a step that this one or its loop requires has succeeded without it. That is no failure of
+   * this step, unless all its nodes are left out. Set only below a step that tolerates failures, because such a run needs an envelope.
    */
   readonly leavesOutFailed?: boolean;
   /** A cleanup: it starts when all steps that it depends on have ended, and neither the plan's timeout nor the window stops it. */

@@ -332,6 +332,8 @@ export class WorkChecks implements WorkObserver {
     const loop = loopOf(run.plan, step);
     if (loop !== undefined) this.#judgeNeeds(run, loop, step.iteration?.node ?? '', fail);
     this.#judgeNeeds(run, step, node, fail);
+    if (step.leavesOutFailed === true && loop?.leavesOutFailed === true)
+      this.#judgeNeeds(run, loop, node, fail);
   }
 
   /** The node has done a step whose comparison was false in the resumed run, and so repeats the steps below. */

@@ -13,6 +13,7 @@ import { isNodeWork, type Condition, type Step } from '../plan.ts';
 import { isAdHoc } from '../runs/run-title.ts';
 import { halfWayStop, stoppedBy, wasKeptBackByQueue, whySubPlanNeverStarted } from './cleanups.ts';
 import type { RunFacts, StateFacts, Stop } from './facts.ts';
+import type { StatesOf } from './iteration-state.ts';
 import { excludedLoop, loopProgress } from './loop-progress.ts';
 import { fateInExcludedLoop } from './passed-over.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
@@ -90,11 +91,11 @@ export const runStateOf = (facts: StateFacts): RunState => {
   };
 };
 
-/** Takes the steps outside all loops, or those of one iteration. */
-const statesOf = (facts: StateFacts, steps: readonly PreparedStep[]): readonly StepState[] => {
+/** Takes the steps outside all loops, or those of one iteration with the gates of their `loop`. */
+const statesOf = (facts: StateFacts, steps: readonly PreparedStep[], loop?: Gates): readonly StepState[] => {
   const earlier = new Map<string, StepState>();
   for (const prepared of steps) {
-    const state = stepStateOf(facts, prepared, earlier);
+    const state = stepStateOf(facts, prepared, earlier, loop);
     earlier.set(
       prepared.step.name,
       facts.stop === undefined ? state : stoppedBy(facts.stop, prepared, state),
@@ -107,6 +108,7 @@ const stepStateOf = (
   facts: StateFacts,
   prepared: PreparedStep,
   earlier: ReadonlyMap<string, StepState>,
+  loop: Gates | undefined,
 ): StepState => {
   const { step, isSkipped, withheldBy } = prepared;
   const needs = resolveNeeds(prepared, earlier);
@@ -130,7 +132,10 @@ const stepStateOf = (
       : cleanupGate(facts, step, needs),
     needs,
     queueGates(facts, step),
+    loop,
   );
+  const statesInside: StatesOf = (innerFacts, steps) =>
+    statesOf(innerFacts, steps, step.leavesOutFailed === true ? gates : undefined);
   const state = { step, needs, isExcluded: false, withheldBy, mayBeExcluded: inclusion.kind === 'unknown' };
   if (inclusion.kind === 'out') {
     const { condition } = inclusion;
@@ -141,7 +146,7 @@ const stepStateOf = (
     const fate = isLoop(step) && !hasFailed() ? fateInExcludedLoop(prepared, earlier) : undefined;
     if (fate === undefined) return excluded(reason, optionBehind(condition, earlier));
     const stateAtGate = stateAt(gates.of()) ?? (fate === 'undecided' ? waitingState(reason) : undefined);
-    const context = { stateAtGate, stateOfNode: () => skippedState(reason), earlier, statesOf };
+    const context = { stateAtGate, stateOfNode: () => skippedState(reason), earlier, statesOf: statesInside };
     return { ...state, mayBeExcluded: stateAtGate !== undefined, ...loopProgress(facts, prepared, context) };
   }
   const earlierTargets: EarlierTargets = (name) => earlier.get(name);
@@ -158,7 +163,12 @@ const stepStateOf = (
     leftOutState(step, gates, node) ?? stateAt(gates.inQueue(gates.of(node), node));
   return {
     ...state,
-    ...loopProgress(facts, prepared, { stateAtGate: stateAt(gates.of()), stateOfNode, earlier, statesOf }),
+    ...loopProgress(facts, prepared, {
+      stateAtGate: stateAt(gates.of()),
+      stateOfNode,
+      earlier,
+      statesOf: statesInside,
+    }),
   };
 };
 
@@ -181,8 +191,7 @@ const stateAt = (gate: Gate): TargetState | undefined => {
 
 /** The state of a node without which a required step has succeeded, if the step leaves such nodes out. */
 const leftOutState = ({ leavesOutFailed }: Step, gates: Gates, node: string): TargetState | undefined => {
-  if (leavesOutFailed !== true || gates.of().kind !== 'open') return undefined;
-  const gate = gates.of(node);
+  const gate = leavesOutFailed === true ? gates.afterTolerated(node) : open;
   return gate.kind === 'closed' ? { ...skippedState(gate.reason), isLeftOut: true } : undefined;
 };
 
@@ -290,8 +299,15 @@ class Gates {
   readonly #condition: Gate;
   readonly #needs: readonly GatesOfNeed[];
   readonly #queue: (node: string) => Gate;
+  readonly #loop: Gates | undefined;
 
-  constructor(condition: Gate, needs: readonly ResolvedNeed[], queue: (node: string) => Gate) {
+  constructor(
+    condition: Gate,
+    needs: readonly ResolvedNeed[],
+    queue: (node: string) => Gate,
+    loop: Gates | undefined,
+  ) {
+    this.#loop = loop;
     this.#queue = queue;
     this.#condition = condition;
     this.#needs = needs.map((need) => ({
@@ -313,6 +329,13 @@ class Gates {
       if (combined.kind === 'open') combined = gate;
     }
     return combined;
+  }
+
+  /** Closed if the whole step may start, but a step that it or its loop requires has succeeded without this node. */
+  afterTolerated(node: string): Gate {
+    if (this.of().kind !== 'open') return open;
+    const gate = this.of(node);
+    return gate.kind === 'closed' ? gate : (this.#loop?.afterTolerated(node) ?? open);
   }
 
   /** The queue's gate comes last, so that a waiting run still skips what a failure or a refusal rules out. */

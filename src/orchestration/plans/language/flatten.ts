@@ -27,6 +27,12 @@ interface Block {
   readonly needsOfDependents: Needs;
 }
 
+interface TolerantStep {
+  readonly name: string;
+  readonly nodes: ReadonlySet<string>;
+  readonly iteration: Iteration | undefined;
+}
+
 /** What an item inherits from the sub-plans around it. */
 interface Scope {
   /** Put before step names: `undo.` inside a sub-plan that is named `undo`. */
@@ -35,7 +41,7 @@ interface Scope {
   readonly iteration?: Iteration;
   readonly needs: Needs;
   /** The steps that tolerate failures, among those on whose success the item relies, directly or through others. */
-  readonly tolerant: ReadonlySet<Step>;
+  readonly tolerant: ReadonlySet<TolerantStep>;
   readonly when: readonly Condition[];
   readonly noop: boolean;
   readonly always: boolean;
@@ -129,20 +135,26 @@ const iterationsOf = (name: string, { draft, groups }: Loop, scope: Scope): read
       ...scope,
       iteration,
       needs: new Map(),
-      tolerant: topLevel.tolerant,
+      tolerant: draft.leavesOutFailed === true ? scope.tolerant : topLevel.tolerant,
       when: [],
       catchErrors: false,
     };
     return flatten(group.items, scopeInside(name, group, outerScope));
   });
 
-/** The steps in which the step can lose a node. */
-const stepsThatLeaveOut = ({ leavesOutFailed, targets }: StepDraft, scope: Scope): readonly string[] => {
-  if (leavesOutFailed !== true || scope.always || scope.tolerant.size === 0) return [];
-  const nodes = new Set(targets);
-  return [...scope.tolerant].flatMap((step) =>
-    step.targets.some((node) => nodes.has(node)) ? step.name : [],
-  );
+/** The steps in which the step can lose a node. For a loop, that includes the nodes of the steps `inside` it. */
+const stepsThatLeaveOut = (
+  draft: StepDraft,
+  scope: Scope,
+  inside: readonly Step[],
+): readonly TolerantStep[] => {
+  if (draft.leavesOutFailed !== true || scope.always) return [];
+  const steps = [draft, ...inside.filter(({ leavesOutFailed }) => leavesOutFailed)];
+  return [...scope.tolerant].filter(({ nodes, iteration }) => {
+    // A node that has failed above the loop does not even enter it.
+    const exempt = iteration === undefined ? scope.iteration?.node : undefined;
+    return steps.some(({ targets }) => targets.some((node) => node !== exempt && nodes.has(node)));
+  });
 };
 
 /** Each step comes after those that it needs. */
@@ -150,7 +162,7 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
   const steps = new Map<string, Step>();
   const iterationsByLoop = new Map<string, readonly Step[]>();
   /** By step: its `Scope.tolerant`, with the step itself if it tolerates failures. */
-  const tolerantUpTo = new Map<string, readonly Step[]>();
+  const tolerantUpTo = new Map<string, readonly TolerantStep[]>();
 
   /** Adds the steps of one plan or sub-plan, and returns their combined block. */
   const addPlan = (items: readonly Item[], outerScope: Scope): Block => {
@@ -171,7 +183,7 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
       return mergeNeeds([needsAfterFailure(needs, tested, steps), needsFor(item.valueSources)]);
     };
     // A rollback is for all nodes, unless it asks for a step's success, as with `when: [drain.ok, deploy.failed]`.
-    const tolerantAbove = (item: Item): readonly Step[] => {
+    const tolerantAbove = (item: Item): readonly TolerantStep[] => {
       const isForAnyFailure = (item.lockstep?.failures.length ?? 0) > 0 && item.require === undefined;
       const required = needsFor(isForAnyFailure ? item.valueSources : prerequisitesOf(item, items));
       const tested = item.when.flatMap(({ step, is }) => {
@@ -221,12 +233,13 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
       ...(only.length > 0 && { only: withPrefix(only) }),
       ...(draft.values !== undefined && { values: withPrefix(draft.values) }),
     };
-    // The engine leaves out a node only for the steps that are required directly.
-    const leftOutBy = stepsThatLeaveOut(draft, scope);
+    const leftOutBy = stepsThatLeaveOut(draft, scope, iterationsByLoop.get(name) ?? []);
+    // The engine leaves out a node only for the steps that are required directly, by the step or by its loop.
+    const required = leftOutBy.filter(({ iteration }) => iteration === scope.iteration);
     const { leavesOutFailed: _, ...fields } = draft;
     // Omits the needs that other needs imply.
     const dependencies = minimalNeeds(
-      mergeNeeds([scope.needs, new Map(leftOutBy.map((other) => [other, 'ok']))]),
+      mergeNeeds([scope.needs, new Map(required.map((other) => [other.name, 'ok']))]),
       { ...draft, ...resultReferences, always: scope.always },
       steps,
     );
@@ -245,7 +258,10 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
       catchErrors: scope.catchErrors,
     };
     steps.set(name, step);
-    tolerantUpTo.set(name, [...scope.tolerant, ...(toleratesFailures(step) ? [step] : [])]);
+    const own = toleratesFailures(step)
+      ? [{ name, nodes: new Set(step.targets), iteration: scope.iteration }]
+      : [];
+    tolerantUpTo.set(name, [...scope.tolerant, ...own]);
     return blockOfStep(name);
   };
 

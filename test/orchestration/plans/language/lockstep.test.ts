@@ -160,6 +160,23 @@ describe('a node whose failure was tolerated', () => {
     expect(model.result?.outcome).toBe('ok');
   });
 
+  test.each([
+    [[], 'a/roll.drain@d.1'],
+    [['wait_for_all: true'], 'a/roll.drain@d.1 b/roll.drain@d.1'],
+    [['always: true'], 'a/roll.drain@d.1 b/roll.drain@d.1'],
+  ])('is left out of the sub-plan for another node, unless its step opts in: %j', (keywords, orders) => {
+    const drained = `parameters: { node: { type: String } }\n${lockstep(step('drain', 'a, b', ...keywords))}`;
+    const loop = 'name: roll, plan: drained, for_each: { node: [d] }';
+    const model = modelOf(lockstep(backup, step('mute', 'd'), `${loop}, require: mute`), { drained });
+    after(model);
+    model.end('d/mute.1');
+    const given = model.go();
+    expect(given.join(' ')).toBe(orders);
+    for (const order of given) model.end(order);
+    model.go();
+    expect(model.result?.outcome).toBe('ok');
+  });
+
   test('does not stop a loop when it is left out of a step inside', () => {
     const drained = `parameters: { node: { type: String } }\n${lockstep(step('drain', 'c, d', 'max_failures: 1'), step('enable', 'c, d'))}`;
     const model = modelOf(lockstep('name: roll, plan: drained, for_each: { node: [a, b] }'), { drained });
