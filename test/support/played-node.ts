@@ -1,5 +1,6 @@
 /** A node that carries out orders as a relay does, but only says how the work ended. */
 import type { Client } from '../../src/client/index.ts';
+import { relayAbilities } from '../../src/orchestration/plans/index.ts';
 import type { ProcessCluster } from './process-cluster.ts';
 
 export interface PlayedNode {
@@ -18,7 +19,15 @@ export const playNode = async (
   const played: PlayedNode = { client, fails: undefined };
   await client.resolve(
     `nodes/${node}/relay`,
-    { json: { version: '1', takes: ['apply', 'agent'], variables: {}, start: '1' } },
+    {
+      json: {
+        version: '1',
+        takes: ['apply', 'agent'],
+        knows: [...relayAbilities],
+        variables: {},
+        start: '1',
+      },
+    },
     { supersede: true },
   );
   void carryOut(played, node).catch(() => undefined);
