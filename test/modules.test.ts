@@ -83,7 +83,7 @@ const mayImport: Record<string, readonly string[]> = {
   'orchestration/waits': protocol,
   'orchestration/plans': [...protocol, 'orchestration/nets', 'orchestration/waits'],
   'orchestration/processes': protocol,
-  'orchestration/work': [...protocol, 'client/sealed', 'orchestration/plans'],
+  'orchestration/work': [...protocol, 'orchestration/plans'],
   'orchestration/transfer': [...protocol, 'orchestration/plans'],
   'orchestration/schedules': [...protocol, 'orchestration/plans'],
   'orchestration/reruns': [...protocol, 'orchestration/plans'],

@@ -132,11 +132,13 @@ test('task run --params takes JSON, a file or standard input', async () => {
   );
 });
 
-test('a task gets the parameter that --sensitive names', async () => {
+test('a task gets a value from a file, which is not stored as text', async () => {
   await withSettings({ take: ['script', 'task'] });
   write(operator.local('modules/shop/tasks/init.sh'), 'echo "got ${#PT_word}"');
-  const line = ['task', 'run', 'shop', 'word=hunter2', '--sensitive', 'word', '--nodes', 'web1'];
-  expect((await operator.run(line)).stdout).toContain('got 7');
+  write(operator.local('word'), 'Tr0ub4dor\n');
+  const line = ['task', 'run', 'shop', 'word=@word', '--nodes', 'web1'];
+  expect((await operator.run(line)).stdout).toContain('got 9');
+  expect(await operator.stored()).not.toContain('Tr0ub4dor');
 });
 
 describe('a shell line', () => {

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import {
   chmodSync,
+  chownSync,
   existsSync,
   lstatSync,
   mkdirSync,
@@ -119,9 +120,9 @@ const midway = (interrupt: (stream: { close(): void }) => unknown): RunOptions &
 const large = randomBytes(12_000_000);
 
 describe('file upload', () => {
-  test('replaces a file by a rename, with its mode, and sends nothing if the node has it', async () => {
-    write(local('motd'), 'a secret greeting', 0o640);
-    const { ino } = statSync(write(remote('motd'), 'old'));
+  test('replaces a file by a rename, keeps its mode, and sends nothing if the node has it', async () => {
+    write(local('motd'), 'a secret greeting');
+    const { ino } = statSync(write(remote('motd'), 'old', 0o640));
     expect(await file(['upload', 'motd', remote('motd')])).toMatchObject({
       code: 0,
       status: 'changed',
@@ -133,8 +134,8 @@ describe('file upload', () => {
     const counted = midway(() => undefined);
     expect(await file(['upload', 'motd', remote()], counted)).toMatchObject({ code: 0, status: 'unchanged' });
     expect(counted.bytes()).toBeLessThan(60);
-    chmodSync(local('motd'), 0o600);
-    expect((await file(['upload', 'motd', remote()])).status).toBe('changed');
+    expect((await file(['upload', 'motd', remote(), '--mode', '600'])).status).toBe('changed');
+    expect(treeOf(remote())['motd']).toBe('600 a secret greeting');
   });
 
   test('copies a directory with odd names, follows links, and skips what is no file', async () => {
@@ -203,11 +204,33 @@ describe('file upload', () => {
     expect(readdirSync(remote()).toSorted()).toEqual(['build', basename(local()), 'site'].toSorted());
   });
 
-  test('reports a changed mode, and sets the mode of a plan step', async () => {
+  test("keeps the modes in a directory, also of a link's target, but no setuid", async () => {
+    for (const name of ['db.conf', 'added', 'linked', 'tool', 'spool/job']) write(local('etc', name), 'new');
+    write(remote('etc/db.conf'), 'old', 0o600);
+    chmodSync(write(remote('etc/tool'), 'old'), 0o4750);
+    symlinkSync(write(remote('target'), 'old', 0o400), remote('etc/linked'));
+    mkdirSync(remote('etc/spool'));
+    chmodSync(remote('etc/spool'), 0o1770);
+    expect((await file(['upload', 'etc', remote(), '--replace'])).status).toBe('changed');
+    const expected = {
+      '.': '755 /',
+      added: '644 new',
+      'db.conf': '600 new',
+      linked: '400 new',
+      spool: '1770 /',
+      'spool/job': '644 new',
+      tool: '750 new',
+    };
+    expect(treeOf(remote('etc'))).toEqual(expected);
+    expect((await file(['upload', 'etc', remote()])).status).toBe('unchanged');
+    write(local('etc/db.conf'), 'two');
+    expect((await file(['upload', 'etc', remote()])).reason).toMatch(/with other contents/);
+    expect(treeOf(remote('etc'))).toEqual(expected);
+  });
+
+  test('sets the mode of a plan step', async () => {
     write(local('etc/db.conf'), 'new');
     write(remote('etc/db.conf'), 'old', 0o600);
-    const { output } = await file(['upload', 'etc', remote(), '--replace']);
-    expect(output?.text).toContain(`1 entry: ${remote('etc/db.conf')} (mode 0600 to 0644)`);
     const step = {
       name: 'up',
       upload: 'etc',
@@ -222,14 +245,40 @@ describe('file upload', () => {
     expect((await file(['upload', 'etc', remote(), '--mode', '4755'])).code).toBe(2);
   });
 
-  test.runIf(process.getuid?.() === 0)('sets and reports the owner', async () => {
+  test.runIf(process.getuid?.() === 0)('sets the owner, or else keeps it', async () => {
     for (const place of [local, remote]) write(place('a'), 'same');
     const upload = (owner: string) => file(['upload', 'a', remote(), '--owner', owner]);
-    expect((await upload('nobody:root')).output?.text).toContain('(owner 0:0 to 65534:0)');
+    expect((await upload('nobody:root')).status).toBe('changed');
     expect(statSync(remote('a'))).toMatchObject({ uid: 65_534, gid: 0 });
     expect((await upload('nobody:root')).status).toBe('unchanged');
     expect((await upload('nobody:no-such-group')).reason).toMatch(/no-such-group was not found/);
+    write(local('a'), 'other');
+    expect((await file(['upload', 'a', remote()])).status).toBe('changed');
+    expect(statSync(remote('a'))).toMatchObject({ uid: 65_534, gid: 0 });
   });
+
+  test.runIf(process.getuid?.() === 0)(
+    'gives nothing to a user who has taken the name in a directory like /tmp',
+    async () => {
+      write(local('key'), 'secret', 0o600);
+      chownSync(write(remote('key'), ''), 65_534, 0);
+      chmodSync(remote(), 0o1777);
+      expect((await file(['upload', 'key', remote()])).reason).toMatch(/belongs to another user/);
+      await file(['upload', 'key', remote(), '--mode', '600', '--owner', 'root']);
+      expect(statSync(remote('key'))).toMatchObject({ uid: 0, mode: 0o10_0600, size: 6 });
+    },
+  );
+
+  test.runIf(process.getuid?.() === 0)(
+    'a relay that is not root refuses to take a file from its owner',
+    async () => {
+      write(local('key'), 'new');
+      write(remote('key'), 'old');
+      vi.spyOn(process, 'geteuid').mockReturnValue(65_534);
+      expect((await file(['upload', 'key', remote()])).reason).toMatch(/belongs to 0:0, .* --owner/);
+      expect(treeOf(remote())).toEqual({ '.': '755 /', key: '644 old' });
+    },
+  );
 
   test('refuses a destination that it would have to create or destroy', async () => {
     write(local('a'), 'a');

@@ -11,7 +11,8 @@ import {
   workKinds,
 } from '../../src/orchestration/plans/index.ts';
 import type { Order, Work } from '../../src/orchestration/plans/index.ts';
-import { encryptCatalog, makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
+import { makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
+import { encryptCatalog } from '../support/catalog-encryption.ts';
 import { FuturestoreError, limits, sealedContentType, type Operation } from '../../src/protocol/index.ts';
 import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { Notifier } from '../../src/relay/notifier.ts';

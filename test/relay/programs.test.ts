@@ -13,7 +13,8 @@ import {
 } from '../../src/orchestration/plans/index.ts';
 import { OutputReader } from '../../src/orchestration/outputs/index.ts';
 import type { ProgramWork, Work } from '../../src/orchestration/plans/index.ts';
-import { encryptCatalog, makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
+import { makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
+import { encryptCatalog } from '../support/catalog-encryption.ts';
 import { classOf, Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
 

@@ -13,11 +13,8 @@ const valueOf = (name: string, operator: string, text: string): ParameterValue =
   throw new UsageError(`${read.problem}. := requires JSON: for a string, write ${name}=TEXT`);
 };
 
-/** Each class is followed by its parameters. `warn` is called for the string "false", which Puppet treats as true. */
-export const classesOf = (
-  words: readonly string[],
-  warn: (text: string) => void,
-): readonly ClassSection[] => {
+/** Each class is followed by its parameters. */
+export const classesOf = (words: readonly string[]): readonly ClassSection[] => {
   const sections: { kind: 'class'; name: string; parameters: Record<string, ParameterValue> }[] = [];
   for (const word of words) {
     const { name, operator = '', text = '' } = parameterForm.exec(word)?.groups ?? {};
@@ -36,7 +33,9 @@ export const classesOf = (
     if (Object.hasOwn(section.parameters, name))
       throw new UsageError(`the parameter ${name} of ${section.name} is given twice`);
     if (operator === '=' && text.toLowerCase() === 'false')
-      warn(`${name} is the string ${text}, which Puppet treats as true: for a Boolean, write ${name}:=false`);
+      throw new UsageError(
+        `${name} would be the string ${text}, which Puppet treats as true: write ${name}:=false for the Boolean, or ${name}:='"${text}"' for the string`,
+      );
     section.parameters[name] = valueOf(name, operator, text);
   }
   return sections;

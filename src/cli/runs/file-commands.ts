@@ -122,8 +122,14 @@ export const addFileCommands = (program: Command, environment: CommandEnvironmen
       'an absolute path on the nodes; if it is a directory, the source goes inside it',
     )
     .option('--replace', 'replace a directory that has other contents, deleting them')
-    .option('--mode <mode>', "the files' mode on the nodes, such as 0640 (default: the source's)")
-    .option('--owner <user[:group]>', "the owner on the nodes (default: the relay's user)")
+    .option(
+      '--mode <mode>',
+      "the files' mode on the nodes, such as 0640 (default: the replaced file's, or else the source's)",
+    )
+    .option(
+      '--owner <user[:group]>',
+      "the owner on the nodes (default: the replaced file's, or else the relay's user)",
+    )
     .option('--modulepath <dirs>', 'where to look for MODULE (default: as for task run)')
     .action((source: string, destination: string, options: FileOptions) =>
       upload(environment, source, destination, options),

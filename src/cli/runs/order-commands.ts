@@ -32,7 +32,6 @@ import {
   durationOption,
   nodesHelp,
   optionalDuration,
-  warningPrinter,
   wholeNumber,
   writeJson,
 } from '../command/command-options.ts';
@@ -133,7 +132,7 @@ interface RunOptions extends NodeOptions {
 }
 
 /** The work for --agent or --class. Unlike a signed catalog, it does not depend on the nodes. */
-const agentOrClassWork = (environment: CommandEnvironment, options: RunOptions): Work => {
+const agentOrClassWork = (options: RunOptions): Work => {
   const { class: classArguments, agent, tags, environment: puppetEnvironment } = options;
   if (classArguments === undefined)
     return {
@@ -147,7 +146,7 @@ const agentOrClassWork = (environment: CommandEnvironment, options: RunOptions):
     );
   return {
     kind: 'apply',
-    sections: classesOf(classArguments, warningPrinter(environment)),
+    sections: classesOf(classArguments),
     ...(puppetEnvironment !== undefined && { environment: puppetEnvironment }),
   };
 };
@@ -174,28 +173,17 @@ export const signerOf = async (
 });
 
 /** The work for --catalog, which is signed for the selected nodes. */
-const signedCatalogRequest = (
-  environment: CommandEnvironment,
-  options: RunOptions,
-): Pick<WorkRequest, 'workFor' | 'prepare'> => {
+const signedCatalogWork = (environment: CommandEnvironment, options: RunOptions): WorkRequest['workFor'] => {
   const { catalog, key } = options;
   if (catalog === undefined || key === undefined)
     throw new UsageError('--catalog and --key must be used together: nodes apply only signed catalogs');
   const conflictingOptions = [options.class, options.agent, options.tags, options.environment];
   if (conflictingOptions.some((option) => option !== undefined))
     throw new UsageError('--catalog cannot be used with --class, --agent, --tags or --environment');
-  // Set while the work is built, but printed only once the nodes are known to accept it.
-  let warning = '';
-  return {
-    workFor: async (context, targets) => {
-      const texts = await Promise.all(catalog.map((file) => readText(file, environment.workingDirectory)));
-      const signer = await signerOf(environment, { ...options, key });
-      const { work, exposedBecause } = await catalogWork(context, texts.map(catalogIn), targets, signer);
-      if (exposedBecause !== undefined)
-        warning = `futurestore: anyone with permission to read the run can read the catalog, because ${escapeForTerminal(exposedBecause)}\n`;
-      return work;
-    },
-    prepare: () => void environment.stderr.write(warning),
+  return async (context, targets) => {
+    const texts = await Promise.all(catalog.map((file) => readText(file, environment.workingDirectory)));
+    const signer = await signerOf(environment, { ...options, key });
+    return catalogWork(context, texts.map(catalogIn), targets, signer);
   };
 };
 
@@ -206,10 +194,10 @@ const runPuppet = async (
 ): Promise<void> => {
   const common = { name: 'run', limits: await limitsOf(options), noop: options.noop === true };
   if (options.catalog !== undefined || options.key !== undefined) {
-    const catalogRequest = signedCatalogRequest(environment, options);
-    await runWork(environment, selectors, options, { ...common, ...catalogRequest });
+    const workFor = signedCatalogWork(environment, options);
+    await runWork(environment, selectors, options, { ...common, workFor });
   } else {
-    const work = agentOrClassWork(environment, options);
+    const work = agentOrClassWork(options);
     await runWork(environment, selectors, options, { ...common, workFor: () => work });
   }
 };

@@ -28,7 +28,7 @@ export const paramsOption = (): Option =>
 interface Declarations {
   readonly parameters: readonly Pick<DeclaredParameter, 'name' | 'type'>[];
   /** The names of those that select nodes. */
-  readonly selectors?: ReadonlySet<string>;
+  readonly selectors: ReadonlySet<string>;
 }
 
 /** Those of local plans. */
@@ -79,50 +79,26 @@ const parametersOf = async (
   return Object.fromEntries(parameters);
 };
 
-/** For `plan start`. Pipelines pass it other people's text, so no value is a file. */
+/** For a request to start a published plan, which cannot hold a secret. Pipelines pass it other people's text, so no value is a file. */
 export const requestParameters = (
   environment: CommandEnvironment,
   words: readonly string[],
   options: ParameterOptions,
 ): Promise<Values> =>
-  parametersOf(environment, words, options, (name, path) => {
-    if (!namesFile(environment, path)) return `@${path}`;
+  parametersOf(environment, words, options, (name) => {
     throw new UsageError(
-      `the value of ${name} names a file, which plan start does not read: pass the file's content, or the text with its @, as JSON with --params`,
+      `the value of ${name} starts with @, but a published plan gets no value from a file: pass the file's content, or the text with its @, as JSON with --params`,
     );
   });
-
-/** Unlike `@example.com` or `@scope/package`, this is hardly meant as a string: `/`, `./`, `../`, `~/` or a drive. */
-const explicitPath = /^(?:\.{0,2}|~|[a-z]:)[/\\]/i;
 
 /** Ends lines with LF, and drops empty lines after a single one, such as a password. */
 const withPlainLines = (text: string): string => text.replaceAll(/\r\n?/g, '\n').replace(/^(.*)\n\s*$/, '$1');
 
-/** A file is how users pass a secret. For a `Sensitive` parameter, the compiler warns instead. */
-const warnOfPlainText = (environment: CommandEnvironment, subject: string): void =>
-  warningPrinter(environment)(
-    `a run stores ${subject} in plain text, except in parameters that a task marks as sensitive`,
+const valueOfFile = (environment: CommandEnvironment, name: string, path: string): string => {
+  if (namesFile(environment, path)) return valueInFile(environment, name, path, withPlainLines);
+  throw new UsageError(
+    `the file for ${name} does not exist: check its path; for a string that starts with @, use --params`,
   );
-
-const valueOfFile = (
-  environment: CommandEnvironment,
-  name: string,
-  path: string,
-  { parameters, selectors }: Declarations,
-): string => {
-  // The compiler reads it, as a list of nodes.
-  if (selectors?.has(name) === true) return `@${path}`;
-  const isSensitive = parameters.some((one) => one.name === name && /\bSensitive\b/.test(one.type));
-  if (namesFile(environment, path)) {
-    const value = valueInFile(environment, name, path, withPlainLines);
-    if (!isSensitive) warnOfPlainText(environment, `the value of ${name}`);
-    return value;
-  }
-  const advice = 'for a string that starts with @, use --params';
-  if (isSensitive || explicitPath.test(path))
-    throw new UsageError(`the file for ${name} does not exist: check its path; ${advice}`);
-  warningPrinter(environment)(`the value of ${name} names no file, so it is used as written: ${advice}`);
-  return `@${path}`;
 };
 
 /** Whether a selector's `@path` comes from the value. The plan may complete a path that the value begins. */
@@ -143,7 +119,7 @@ interface GivenParameters {
   readonly within: <Context extends OperationContext | OfflineContext>(context: Context) => Context;
 }
 
-/** `plan` is a local plan, or returns the declarations of other plans. */
+/** `plan` is a local plan, or returns the declarations of several. */
 export const planParameters = async (
   environment: CommandEnvironment,
   plan: string | (() => Declarations),
@@ -152,17 +128,20 @@ export const planParameters = async (
 ): Promise<GivenParameters> => {
   const declarations = (): Declarations =>
     typeof plan === 'string' ? declarationsOf(environment, [plan]) : plan();
-  const parameters = await parametersOf(environment, words, options, (name, path) =>
-    valueOfFile(environment, name, path, declarations()),
-  );
-  if (options.params !== undefined && readsFile(options.params))
-    warnOfPlainText(environment, 'the values of --params');
+  const fromFiles: string[] = [];
+  const parameters = await parametersOf(environment, words, options, (name, path) => {
+    // The compiler reads it, as a list of nodes.
+    if (declarations().selectors.has(name)) return `@${path}`;
+    fromFiles.push(name);
+    return valueOfFile(environment, name, path);
+  });
+  if (options.params !== undefined && readsFile(options.params)) fromFiles.push(...Object.keys(parameters));
   const within: GivenParameters['within'] = (context) => {
     const { source } = context;
     const nodeList = (path: string): readonly string[] => {
       const { selectors: selecting } = declarations();
       const name = Object.keys(parameters).find(
-        (one) => selecting?.has(one) !== false && mentionsFile(parameters[one], path),
+        (one) => selecting.has(one) && mentionsFile(parameters[one], path),
       );
       if (name === undefined) return source.nodeList(path);
       if (options.params !== undefined)
@@ -173,7 +152,7 @@ export const planParameters = async (
       warningPrinter(environment)(`read the nodes of ${name} from the file ${path}`);
       return selectors;
     };
-    return { ...context, source: { ...source, nodeList } };
+    return { ...context, source: { ...source, nodeList, fromFiles } };
   };
   return { parameters, within };
 };

@@ -43,6 +43,7 @@ import {
   parametersHelp,
   paramsOption,
   planParameters,
+  requestParameters,
   type ParameterOptions,
 } from './plan-parameters.ts';
 import { withOperations } from './with-operations.ts';
@@ -124,7 +125,10 @@ const add = async (
       options.published === true
         ? await showPublication(context, planFile)
         : declarationsOf(environment, [planFile]);
-    const { parameters, within } = await planParameters(environment, () => declared, parameterArgs, options);
+    const { parameters, within } =
+      options.published === true
+        ? { parameters: await requestParameters(environment, parameterArgs, options), within: undefined }
+        : await planParameters(environment, planFile, parameterArgs, options);
     const nowMs = await clusterTime(context);
     const begins = parseTiming(timing, zone, nowMs);
     const request = {
@@ -139,8 +143,14 @@ const add = async (
       replace: options.replace === true,
       published: options.published === true,
     };
-    const schedule = await addSchedule(within(context), request, nowMs);
+    const schedule = await addSchedule(within?.(context) ?? context, request, nowMs);
     if (options.json === true) return writeStatus(environment, context, name, nowMs);
+    if (request.replace && (await findSchedule(context, name)).state.isPaused) {
+      environment.stdout.write(
+        `${escapeForTerminal(name)}: replaced, and still paused: to resume it, use futurestore schedule resume ${escapeForTerminal(name)}\n`,
+      );
+      return;
+    }
     const nextMs = nextTime(schedule, nowMs) ?? nowMs;
     environment.stdout.write(
       `${escapeForTerminal(name)}: the next run of ${escapeForTerminal(schedule.plan)} begins on ${timeText(nextMs, zone)}, in ${roughDuration(nextMs - nowMs)}\n`,

@@ -168,7 +168,7 @@ export { startRunWrite } from './runs/run-start.ts';
 export { autoRerunPlanName, isAutoRerunOrder, runHeartbeatMs, rerunWaitPlanName } from './runs/auto-rerun.ts';
 export { boltPlanName, isAdHoc, isAdHocName, runTitle, shownCause, withSelectors } from './runs/run-title.ts';
 export type * from './published/schedule.ts';
-export { taskValues, valueOfText } from './tasks/task-values.ts';
+export { taskValues, valueOfText, withSecrets } from './tasks/task-values.ts';
 export type { TaskValues } from './tasks/task-values.ts';
 export * from './tasks/tasks.ts';
 export * from './runs/view.ts';

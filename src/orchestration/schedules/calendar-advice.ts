@@ -1,5 +1,4 @@
 /** Advice for calendars that were probably meant otherwise. It never changes what a calendar means. */
-import { Cron } from 'croner';
 
 const weekdayNames = 'sun mon tue wed thu fri sat'.split(' ');
 const monthNames = 'jan feb mar apr may jun jul aug sep oct nov dec'.split(' ');
@@ -56,48 +55,12 @@ export const withoutWrappingRanges = (calendar: string): string =>
     .map((text, index) => (fields[index] === undefined ? text : unwrapped(text, fields[index])))
     .join(' ');
 
-/** The first days that match the two day fields, from the start of a January. */
-const firstDays = (days: string, weekdays: string): readonly Date[] =>
-  new Cron(`0 0 ${days} * ${weekdays}`, { utcOffset: 0, mode: '5-part' }).nextRuns(
-    31,
-    new Date('2028-12-31T12:00Z'),
-  );
-
-/** The day fields that require both of these to match. The nth weekday of a month has a spelling of its own. */
-const requiringBoth = (days: string, weekdays: string, dayNumbers: readonly number[]): [string, string] => {
-  const [weekday, ...others] = new Set(firstDays('*', weekdays).map((day) => day.getUTCDay()));
-  const week = [1, 2, 3, 4].find(
-    (nth) => dayNumbers.length === 7 && dayNumbers.every((day) => Math.ceil(day / 7) === nth),
-  );
-  if (
-    week === undefined ||
-    weekday === undefined ||
-    others.length > 0 ||
-    /[#LW]/i.test(days) ||
-    /[#L]/i.test(weekdays)
-  )
-    return [days, `+${weekdays}`];
-  return ['*', `${weekdayNames[weekday]}#${week}`];
-};
-
-/**
- * A day matches if either day field does. That is what a few single days mean, as in crontab(5)'s '30 4 1,15 * 5'. With a range, a step
- * or a run of days, the author probably wants both to match. `calendar` must be valid.
- */
-export const calendarWarning = (calendar: string): string | undefined => {
-  const [minutes, hours, days, months, weekdays] = fieldsOf(calendar);
-  if (days === undefined || weekdays === undefined || weekdays.startsWith('+')) return undefined;
-  const withBoth = firstDays(days, `+${weekdays}`);
-  if (withBoth.length === 0 || withBoth.join() === firstDays(days, weekdays).join()) return undefined;
-  const dayNumbers = [...new Set(firstDays(days, '*').map((day) => day.getUTCDate()))];
-  const hasRunOfDays = !/[LW]/i.test(days) && dayNumbers.some((day) => dayNumbers.includes(day + 1));
-  if (!hasRunOfDays && !/[-/]/.test(days + weekdays)) return undefined;
-  const [bothDays, bothWeekdays] = requiringBoth(days, weekdays, dayNumbers);
-  // Cron requires both if either field starts with an asterisk.
-  const inCron =
-    days.startsWith('*') || weekdays.startsWith('*') ? 'whereas cron requires both' : 'as in cron';
-  return (
-    `the calendar ${JSON.stringify(calendar)} starts a run if either the day of the month (${days}) or the weekday (${weekdays}) matches, ${inCron}: ` +
-    `to require both, replace it with '${[minutes, hours, bothDays, months, bothWeekdays].join(' ')}'`
-  );
+/** With two day fields, a day matches if either does. Crons differ on that, and most authors mean both. `calendar` must be valid. */
+export const dayFieldsProblem = (calendar: string): string | undefined => {
+  const [minutes, hours, days = '*', months, weekdays = '*'] = fieldsOf(calendar);
+  if (weekdays.startsWith('+') || [days, weekdays].some((field) => field === '*' || field === '?'))
+    return undefined;
+  const withDays = (ofMonth: string, ofWeek: string): string =>
+    `'${[minutes, hours, ofMonth, months, ofWeek].join(' ')}'`;
+  return `it has both a day of the month and a weekday: write ${withDays(days, `+${weekdays}`)} to require both, or, for either, add one schedule with ${withDays(days, '*')} and one with ${withDays('*', weekdays)}`;
 };

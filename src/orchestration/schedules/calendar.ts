@@ -2,7 +2,7 @@
 import { Cron } from 'croner';
 import { errorMessage } from '../../lib/values/index.ts';
 import type { Schedule } from '../plans/index.ts';
-import { withoutWrappingRanges } from './calendar-advice.ts';
+import { dayFieldsProblem, withoutWrappingRanges } from './calendar-advice.ts';
 
 type Times = Pick<Schedule, 'begins' | 'zone'>;
 
@@ -61,11 +61,12 @@ const syntaxProblem = (calendar: string, zone: string, nowMs: number): string | 
   }
 };
 
-/** What is wrong with the calendar. `zone` must be valid. */
+/** Why a new schedule can't have this calendar. `zone` must be valid. */
 export const calendarProblem = (calendar: string, zone: string, nowMs: number): string | undefined => {
   const problem = syntaxProblem(calendar, zone, nowMs);
+  if (problem === undefined) return dayFieldsProblem(calendar);
   const rewritten = withoutWrappingRanges(calendar);
-  if (problem === undefined || rewritten === calendar.trim().replaceAll(/\s+/g, ' ')) return problem;
+  if (rewritten === calendar.trim().replaceAll(/\s+/g, ' ')) return problem;
   return syntaxProblem(rewritten, zone, nowMs) ?? `a range cannot wrap around: write '${rewritten}'`;
 };
 

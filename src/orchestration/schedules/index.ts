@@ -11,7 +11,6 @@
  * - The run of a request has all steps of the published plan, its fixed parameters, and only its nodes.
  */
 export { calendarProblem, nextTime, timeIn, timeText, zoneProblem } from './calendar.ts';
-export { calendarWarning } from './calendar-advice.ts';
 export { dueAt, type Due } from './due.ts';
 export { knownSchedule, readKnownSchedule, type KnownSchedule } from './known-schedule.ts';
 export { buildRun, type RunSource } from './build-run.ts';

@@ -27,11 +27,17 @@ const checkPath = ({ path }: Entry, isRoot: boolean): void => {
   throw new TransferError(`the other end sent the invalid path ${JSON.stringify(path.slice(0, 200))}`);
 };
 
+export interface Access {
+  readonly mode: number;
+  /** Absent: this process's user. */
+  readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
+}
+
 interface ReceiveOptions {
   /** The permission bits that an entry may have. */
   readonly modeMask: number;
-  /** Absent: this process's user. */
-  readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
+  /** What an entry gets instead of its own mode and this process's user. */
+  readonly accessOf?: (entry: Entry) => Partial<Access>;
   /** The tree's checksum and size, if the order specifies them. Otherwise the checksum in `tree_end` is used. */
   readonly expected?: FileContent;
   readonly progress?: (bytes: number) => void;
@@ -122,20 +128,22 @@ class TreeReceiver {
       this.#directories.push(entry);
     } else {
       this.#openFile = new NewFile(openSync(path, 'wx', 0o600));
-      this.#setAccess(this.#openFile, entry.mode & this.#options.modeMask);
+      this.#setAccess(this.#openFile, entry);
     }
   }
 
-  /** The directory is opened as a file, so that it can be synced like one. Its owner always keeps full access. */
-  #openDirectoryAndSetAccess({ path, mode }: Entry): void {
-    this.#openFile = new NewFile(openSync(pathIn(this.#root, path), 'r'));
-    this.#setAccess(this.#openFile, (mode & this.#options.modeMask) | 0o700);
+  /** The directory is opened as a file, so that it can be synced like one. */
+  #openDirectoryAndSetAccess(directory: Entry): void {
+    this.#openFile = new NewFile(openSync(pathIn(this.#root, directory.path), 'r'));
+    this.#setAccess(this.#openFile, directory);
   }
 
-  #setAccess({ descriptor }: NewFile, mode: number): void {
-    const { owner } = this.#options;
+  /** A directory's owner always keeps full access. */
+  #setAccess({ descriptor }: NewFile, entry: Entry): void {
+    const { modeMask, accessOf } = this.#options;
+    const { mode = entry.mode & modeMask, owner } = accessOf?.(entry) ?? {};
     if (owner !== undefined) fchownSync(descriptor, owner.uid, owner.gid);
-    fchmodSync(descriptor, mode);
+    fchmodSync(descriptor, entry.isDirectory === true ? mode | 0o700 : mode);
   }
 
   async #syncAndClose(): Promise<void> {

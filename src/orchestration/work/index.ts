@@ -2,14 +2,13 @@
  * The work that an order carries: catalogs, classes, scripts and tasks. The client that writes an order and the relay that runs
  * it share this code, so they agree on checksums, signatures and what a task consists of.
  *
- * Reads modules and Bolt projects on the local disk. Never talks to the store. May call plans, client/sealed and protocol.
+ * Reads modules and Bolt projects on the local disk. Never talks to the store. May call plans and protocol.
  *
  * Guarantees:
  * - Signed work is valid only on the nodes that it names, until it expires, and once on each node.
  * - A signed plan permits only the work of its steps, on their nodes, with values that its parameters allow.
  * - The same module files give the same task description on every machine.
  */
-export { encryptCatalog } from './catalog-encryption.ts';
 export { checksumOf } from './checksums.ts';
 export { manifestOf } from './puppet-literals.ts';
 export { isPuppetInstalled, puppetErrorsIn, puppetPath } from './puppet-program.ts';

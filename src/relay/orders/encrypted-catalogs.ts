@@ -1,8 +1,8 @@
 /**
  * Fetches and decrypts packages: the catalogs, scripts and sensitive parameters of orders, stored so that only their nodes can read them.
  *
- * A package is encrypted for the nodes' certificates. A client that cannot verify them uses the catalog key instead: a key pair that the
- * relay generates, and whose public half it publishes in its node record. That is weaker, because a server could replace it.
+ * A package is encrypted for the nodes' certificates. A client of 0.5 that cannot verify them uses the catalog key instead: a key pair
+ * that the relay generates, and whose public half it publishes in its node record.
  */
 import { createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import type { GeneralJWE } from 'jose';
@@ -56,8 +56,7 @@ export class NodePackages {
   }
 
   /**
-   * The public key to publish in the node record. Undefined if the policies don't let this relay fetch packages, so that it needs its
-   * catalogs in the order.
+   * The public key to publish in the node record. Undefined if the policies don't let this relay fetch packages.
    */
   async publicKey(signal: AbortSignal): Promise<CatalogKey | undefined> {
     try {

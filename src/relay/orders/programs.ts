@@ -125,7 +125,7 @@ const transferOf = (work: FileWork, { settings }: ProgramContext): RunnerAttachm
   if (attached === undefined) throw noCallerError;
   const withAllowedDirectories = { ...attached, ...(directories !== undefined && { directories }) };
   if (work.action === 'download') return { ...withAllowedDirectories, download: source };
-  const { content, replace, owner } = work;
+  const { content, replace, mode, owner } = work;
   // `content` is always set together with `attached`.
   if (content === undefined) throw noCallerError;
   return {
@@ -135,6 +135,7 @@ const transferOf = (work: FileWork, { settings }: ProgramContext): RunnerAttachm
       destination,
       content,
       ...(replace && { replace }),
+      ...(mode !== undefined && { setsMode: true }),
       ...(owner !== undefined && { owner }),
     },
   };

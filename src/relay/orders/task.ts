@@ -34,7 +34,11 @@ export interface RunnerInput {
 export interface RunnerAttachment extends Omit<Attachment, 'line'> {
   /** Set if the caller streams a shell line. The runner verifies it against this checksum, and appends it to the command's arguments. */
   readonly lineSum?: string;
-  readonly upload?: Placement & { readonly replace?: true; readonly owner?: string };
+  readonly upload?: Placement & {
+    readonly replace?: true;
+    readonly setsMode?: true;
+    readonly owner?: string;
+  };
   /** Files are transferred only within these. Absent: anywhere. */
   readonly directories?: readonly string[];
 }

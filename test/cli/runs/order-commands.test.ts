@@ -60,16 +60,18 @@ test('the hint for the full output includes the connection options', async () =>
   expect(stdout).toMatch(/full output: futurestore output --profile \/\S+\/profile\.yaml \S+ web1\)/);
 });
 
-test('run keeps 4.0 a Float, and says which text Puppet takes for true', async () => {
+test('run keeps 4.0 a Float, and refuses the text false, which Puppet takes for true', async () => {
   const cluster = new FakeCluster({ web1: web });
-  const line = ['run', 'web1', '--class', 'a', 'share:=4.0', 'debug=false'];
-  const { stderr } = await runCommand(line, { client: cluster.client });
+  const run = (debug: string) =>
+    runCommand(['run', 'web1', '--class', 'a', 'share:=4.0', debug], { client: cluster.client });
+  expect(await run('debug=false')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining(`write debug:=false for the Boolean, or debug:='"false"'`) as string,
+  });
+  await run('debug:="false"');
   expect(planOf(cluster).plan.steps[0]?.work).toMatchObject({
     sections: [{ parameters: { share: new WholeFloat(4), debug: 'false' } }],
   });
-  expect(stderr).toBe(
-    'futurestore: debug is the string false, which Puppet treats as true: for a Boolean, write debug:=false\n',
-  );
 });
 
 test('reboot restarts one machine after the other, up to one that does not come back, and rerun does, too', async () => {
@@ -294,51 +296,41 @@ describe('a signed catalog', () => {
     expect(Buffer.from(part?.value ?? []).toString()).toBe('sealed');
   });
 
-  test('is encrypted with the keys on the node records if a certificate is missing, and the operator is warned', async () => {
+  const failing = (code: 'SEALED' | 'PERMISSION_DENIED', message: string) => (): Promise<never> =>
+    Promise.reject(new FuturestoreError(code, message));
+
+  test.each<[string, NodeRecord, object]>([
+    [
+      'the certificate is missing',
+      withKey(),
+      { sealPackage: failing('SEALED', 'the certificate is missing') },
+    ],
+    ['through a relay', withKey(), {}],
+    ['cannot send encrypted content to web1', web, { sealPackage: failing('SEALED', '') }],
+  ])('is refused if it cannot be encrypted: %s', async (reason, web1, changes) => {
     write('{}');
-    const cluster = new FakeCluster({ web1: withKey() });
-    const sealPackage = (): Promise<never> =>
-      Promise.reject(new FuturestoreError('SEALED', 'the certificate of web1 is not in the store'));
-    const client = { ...cluster.client, sealPackage };
-    expect(await runCommand(['run', 'web*', ...files], { client })).toMatchObject({
-      code: 0,
-      stderr:
-        'futurestore: an attacker who controls a server could read what is sent to the nodes, because the certificate of web1 is not in the store\n',
-    });
-    expect(cluster.matching('shared/futurestore/packages/*/*')).toHaveLength(1);
+    const cluster = new FakeCluster({ web1 });
+    const { sealPackage: _, ...throughRelay } = cluster.client;
+    const client = { ...throughRelay, ...changes };
+    const { code, stderr } = await runCommand(['run', 'web1', ...files], { client });
+    expect([code === 0, stderr]).toEqual([false, expect.stringContaining(reason)]);
+    expect([...cluster.matching('plans/**'), ...cluster.matching('shared/**')]).toEqual([]);
   });
 
-  test.each([
-    [
-      'a relay has no key',
-      { web1: withKey(), web2: web },
-      undefined,
-      'web2 cannot decrypt catalogs: the relay',
-    ],
-    [
-      'the operator may not store it once',
-      { web1: withKey(), web2: withKey() },
-      'no policy allows it',
-      'no policy',
-    ],
-  ])('is in the orders if %s, and the operator is warned', async (_what, nodeRecords, denial, reason) => {
+  test('is refused if the operator may not store its package', async () => {
     write('{}');
-    const cluster = new FakeCluster({ ...nodeRecords, db1: nodeRecordOf() });
-    const { batch } = cluster.client;
+    const cluster = new FakeCluster({ web1: withKey() });
+    const deny = failing('PERMISSION_DENIED', 'no policy allows it');
     const client: typeof cluster.client = {
       ...cluster.client,
       batch: (operations, options) =>
-        denial !== undefined && operations[0]?.key.startsWith('shared/') === true
-          ? Promise.reject(new FuturestoreError('PERMISSION_DENIED', denial))
-          : (batch?.(operations, options) ?? Promise.reject(new Error())),
+        operations[0]?.key.startsWith('shared/') === true
+          ? deny()
+          : (cluster.client.batch?.(operations, options) ?? deny()),
     };
-    const { code, stderr } = await runCommand(['run', 'web*', ...files], { client });
-    expect([code, stderr]).toEqual([0, expect.stringContaining(`can read the catalog, because ${reason}`)]);
-    const { text, key, signature } = signedIn(cluster);
-    expect(key).toBe('ops');
-    expect(JSON.parse(text)).toMatchObject({ kind: 'catalog', nodes: ['web1', 'web2'], content: '{}' });
-    expect(verify(null, Buffer.from(text), publicKey, Buffer.from(signature, 'base64'))).toBe(true);
-    expect(cluster.matching('shared/**')).toEqual([]);
+    const { code, stderr } = await runCommand(['run', 'web1', ...files], { client });
+    expect([code === 0, stderr]).toEqual([false, expect.stringContaining('no policy allows it')]);
+    expect(cluster.matching('plans/**')).toEqual([]);
   });
 
   test('can be asked about with noop, and not be repeated without the key', async () => {
@@ -346,7 +338,9 @@ describe('a signed catalog', () => {
     const cluster = new FakeCluster({ web1: withKey() });
     const { client } = cluster;
     await runCommand(['run', 'web1', '--noop', ...files], { client });
-    expect(JSON.parse(signedIn(cluster).text)).toMatchObject({ noop: true });
+    const { text, key, signature } = signedIn(cluster);
+    expect([key, JSON.parse(text)]).toMatchObject(['ops', { noop: true }]);
+    expect(verify(null, Buffer.from(text), publicKey, Buffer.from(signature, 'base64'))).toBe(true);
     const again = await runCommand(['rerun', 'web1'], { client });
     expect([again.code, again.stderr]).toEqual([2, expect.stringContaining('repeat the command with --key')]);
     const without = await runCommand(['run', 'web1', '--catalog', 'a'], { client });

@@ -194,8 +194,9 @@ describe('task', () => {
     await runCommand(line, { workingDirectory, client: cluster.client });
     const read = readPlanRun(cluster.matching('plans/*/runs/*')[0]?.value ?? new Uint8Array());
     expect(read.ok && read.value.plan.steps[0]?.work).toMatchObject({
-      parameters: { a: '1234', b: '2', c: 3 },
+      parameters: { b: '2', c: 3 },
     });
+    expect(cluster.sealed).toEqual([expect.stringContaining('"parameters":{"a":"1234"}')]);
   });
 
   test('run --json says so if a node does not send its large result', async () => {

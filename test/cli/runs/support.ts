@@ -17,7 +17,7 @@ import {
   writePlanResult,
 } from '../../../src/orchestration/plans/index.ts';
 import type { NodeRecord, Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
-import { encryptCatalog } from '../../../src/orchestration/work/index.ts';
+import { encryptCatalog } from '../../support/catalog-encryption.ts';
 import { FuturestoreError, type Future, type Operation } from '../../../src/protocol/index.ts';
 import { matches, parsePattern } from '../../../src/protocol/scopes/index.ts';
 import { future, nowMs } from '../support/command.ts';
@@ -45,6 +45,8 @@ export const catalogKey = {
 } as const;
 
 export class FakeCluster {
+  /** The content of each package, before it was encrypted. */
+  readonly sealed: string[] = [];
   readonly futures = new Map<string, Future>();
   readonly #worker: Worker;
   #revision = 7;
@@ -111,8 +113,11 @@ export class FakeCluster {
       },
       subscribe: (patterns, { signal }) => this.#subscribe(patterns, signal),
       // All nodes have the same certificate here.
-      sealPackage: (content, nodes) =>
-        encryptCatalog(Buffer.from(content).toString(), new Map(nodes.map((node) => [node, catalogKey]))),
+      sealPackage: (content, nodes) => {
+        const text = Buffer.from(content).toString();
+        this.sealed.push(text);
+        return encryptCatalog(text, new Map(nodes.map((node) => [node, catalogKey])));
+      },
     };
   }
 

@@ -28,7 +28,8 @@ const sent = async (...line: readonly string[]): Promise<{ word: unknown; stderr
   const { stderr } = await runCommand(line, { workingDirectory: directory.path, client: cluster.client });
   const read = readPlanRun(cluster.matching('plans/*/runs/*')[0]?.value ?? new Uint8Array());
   const work = read.ok ? read.value.plan.steps[0]?.work : undefined;
-  return { word: work?.kind === 'task' ? work.parameters['word'] : undefined, stderr };
+  const { parameters: secrets } = JSON.parse(cluster.sealed[0] ?? '{}') as { parameters?: { word: unknown } };
+  return { word: work?.kind === 'task' ? (secrets?.word ?? work.parameters['word']) : undefined, stderr };
 };
 
 const savedAs: Readonly<Record<string, (line: string) => string | Uint8Array>> = {
@@ -62,54 +63,33 @@ describe('a password', () => {
   write('password.json', '{"word":"hunter2"}');
   write('modules/shop/tasks/open.sh', '');
   write('modules/shop/tasks/open.json', '{"parameters":{"word":{"type":"Optional[String]"},"user":{}}}');
-  write('modules/shop/tasks/marked.sh', '');
-  write('modules/shop/tasks/marked.json', '{"parameters":{"word":{"sensitive":true}}}');
 
   const outcomeOf = async (...line: readonly string[]) => {
     const cluster = new FakeCluster({
       web1: nodeRecordOf({ takes: ['task', 'script'], knows: ['task', 'script'], catalogKey }),
     });
     const options = { workingDirectory: directory.path, client: cluster.client };
-    const { code, stderr } = await runCommand([...line, '--no-wait'], options);
+    const { code, stderr } = await runCommand(line, options);
     expect(stderr).not.toContain('hunter2');
     const isStored = cluster.matching('**').some(({ value }) => Buffer.from(value ?? []).includes('hunter2'));
-    return { code, isStored, warnings: stderr.split('\n').filter((text) => text.includes('in plain text')) };
+    return { code, isStored, isSent: cluster.sealed.join().includes('hunter2') };
   };
-  const ofTask = (name: string, ...words: readonly string[]) =>
-    outcomeOf('task', 'run', `shop::${name}`, ...words, '--nodes', 'web1');
-  const encrypted = { code: 0, isStored: false, warnings: [] };
-  const warned = (text: string) => ({ code: 0, isStored: true, warnings: [expect.stringContaining(text)] });
+  const encrypted = { code: 0, isStored: false, isSent: true };
 
   test.each([['word=@password.txt'], ['--params', '@password.json']])(
-    'in %s is stored with a warning, unless the task or --sensitive marks it',
+    'in %s is encrypted for a task that does not mark it',
     async (...words) => {
-      for (const name of ['set', 'open']) {
-        expect(await ofTask(name, ...words)).toEqual(warned('add --sensitive word'));
-        expect(await ofTask(name, ...words, '--sensitive', 'word')).toEqual(encrypted);
-      }
-      expect(await ofTask('marked', ...words)).toEqual(encrypted);
-      expect(await outcomeOf('plan', 'run', 'p.yaml', ...words)).toEqual(warned('a run stores'));
+      for (const command of [task, task.with(2, 'shop::open'), plan])
+        expect(await outcomeOf(...command, ...words)).toEqual(encrypted);
     },
   );
 
-  test.each(['wrod', 'word=hunter2'])('is not sent with --sensitive %s', async (name) => {
-    for (const taskName of ['set', 'open'])
-      expect(await ofTask(taskName, 'word=hunter2', '--sensitive', name)).toEqual({ ...encrypted, code: 2 });
-  });
-
-  test("in a plan's Sensitive parameter is warned of at each task that does not mark it", async () => {
-    const run = (step: string, type = 'Sensitive[String]', argument = 'key=@password.txt') => {
-      write('s.yaml', `parameters: { key: { type: '${type}' } }\nsteps: [{ name: a, ${step} }]`);
-      return outcomeOf('plan', 'run', 's.yaml', argument);
-    };
-    const step = (name: string, parameters: string): string =>
-      `task: shop::${name}, targets: web1, parameters: ${parameters}`;
-    const warning = warned('word gets a Sensitive value');
-    expect(await run(step('open', '{ word: $key, user: ann }'))).toEqual(warning);
-    expect(await run(step('set', '{ word: [{ url: "db://ann:$key@db1" }] }'))).toEqual(warning);
-    expect(await run(step('set', '$key'), 'Sensitive[Hash]', 'key=@password.json')).toEqual(warning);
-    expect(await run('plan: p, parameters: { word: $key }')).toEqual(warning);
-    expect(await run(step('marked', '{ word: $key }'))).toEqual(encrypted);
+  test("in a plan's Sensitive parameter is encrypted, also if it is typed", async () => {
+    write(
+      's.yaml',
+      "parameters: { all: { type: 'Sensitive[Hash]' } }\nsteps: [{ name: a, task: shop::set, targets: web1, parameters: $all }]",
+    );
+    expect(await outcomeOf(...plan.with(2, 's.yaml'), 'all={"word":"hunter2"}')).toEqual(encrypted);
   });
 });
 
@@ -130,23 +110,14 @@ test('a plan gets the lines of a Windows file with LF, and a task as they are', 
   expect((await sent(...task, 'word=@word.txt')).word).toBe('a\r\nb');
 });
 
-test.each([
-  '@example.com',
-  '@scope/package',
-  '@.example.com',
-  '@modules',
-  '@p.yaml/x',
-  '@',
-  `@${'x'.repeat(300)}`,
-])('text %# names no file, and reaches the node as written', async (text) =>
-  expect((await sent(...plan, `word=${text}`)).word).toBe(text),
-);
-
-test.each(['/none', './none', '../none', '~/none', String.raw`C:\none`])(
-  'the missing file %s is an error',
+test.each(['password.text', 'example.com', './none', '~/none', 'modules', 'p.yaml/x', '', 'x'.repeat(300)])(
+  'missing file %# is an error',
   async (path) =>
     expect(await sent(...plan, `word=@${path}`)).toEqual({
       word: undefined,
       stderr: expect.stringContaining('does not exist') as string,
     }),
 );
+
+test('--params passes a string that starts with @', async () =>
+  expect((await sent(...plan, '--params', '{"word":"@example.com"}')).word).toBe('@example.com'));

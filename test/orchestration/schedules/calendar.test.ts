@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import {
   calendarProblem,
-  calendarWarning,
   zoneProblem,
   nextTime,
   timeIn,
@@ -84,46 +83,29 @@ describe('a calendar', () => {
   });
 });
 
-describe('the warning about two day fields', () => {
-  const adviceFor = (calendar: string): string => /'(.*)'$/.exec(calendarWarning(calendar) ?? '')?.[1] ?? '';
+describe('two day fields', () => {
+  const problemOf = (calendar: string): string | undefined =>
+    calendarProblem(calendar, zone, Date.parse('2027-01-01T00:00Z'));
 
-  test.each([
-    ['0 3 8-14 * */7', 'whereas cron requires both', '0 3 * * sun#2'],
-    ['0 3 8-14 * tue', 'as in cron', '0 3 * * tue#2'],
-    ['30 4 1,2,3,4,5,6,7 1,7 1', 'as in cron', '30 4 * 1,7 mon#1'],
-    ['0 3 22-28 * wed', 'as in cron', '0 3 * * wed#4'],
-    ['0 4 */2 * mon', 'whereas cron requires both', '0 4 */2 * +mon'],
-    ['0 4 */1 * mon', 'whereas cron requires both', '0 4 */1 * +mon'],
-    ['0 3 1-7,15-21 * sat', 'as in cron', '0 3 1-7,15-21 * +sat'],
-    ['0 3 25-31 * fri', 'as in cron', '0 3 25-31 * +fri'],
-    ['0 3 1-7 * sat,sun', 'as in cron', '0 3 1-7 * +sat,sun'],
-    ['0 3 1 * mon-fri', 'as in cron', '0 3 1 * +mon-fri'],
-  ])('%s', (calendar, inCron, advice) => {
-    expect(calendarWarning(calendar)).toContain(inCron);
-    expect(adviceFor(calendar)).toBe(advice);
-    expect(calendarWarning(advice)).toBeUndefined();
-  });
+  test.each(['0 3 8-14 * */7', '0 4 */2 * mon', '30 4 1,15 * 5', '0 3 L * mon'])(
+    'are refused in %s, with advice that is accepted',
+    (calendar) => {
+      const advice = Array.from(problemOf(calendar)?.matchAll(/'(.*?)'/g) ?? [], ([, text = '']) => text);
+      expect(advice.map(problemOf)).toEqual([undefined, undefined, undefined]);
+    },
+  );
 
-  test("keeps the calendar's meaning, and its advice gives the second Sunday", () => {
+  test('still match either day in a stored schedule, and both with +', () => {
     const days = (calendar: string): string[] =>
       timesAfter(calendar, '2027-01-01T00:00Z', 3).map((time) => time.slice(0, 14));
     expect(days('0 3 8-14 * */7')).toEqual(['Sun 2027-01-03', 'Fri 2027-01-08', 'Sat 2027-01-09']);
-    expect(days(adviceFor('0 3 8-14 * */7'))).toEqual(['Sun 2027-01-10', 'Sun 2027-02-14', 'Sun 2027-03-14']);
+    expect(days('0 3 8-14 * +*/7')).toEqual(['Sun 2027-01-10', 'Sun 2027-02-14', 'Sun 2027-03-14']);
   });
 
-  test.each([
-    '@weekly',
-    '0 3 * * mon-fri',
-    '0 3 8-14 * *',
-    '0 3 ? * */2',
-    '0 3 */2 * ?',
-    '30 4 1,15 * 5',
-    '0 3 L * mon',
-    '0 3 1-31 * 0-6',
-    '0 3 1-7 * mon#3',
-  ])('is not given for %s', (calendar) => {
-    expect(calendarWarning(calendar)).toBeUndefined();
-  });
+  test.each(['@weekly', '0 3 * * mon-fri', '0 3 8-14 * *', '0 3 ? * */2', '0 3 */2 * ?'])(
+    'are not in %s',
+    (calendar) => expect(problemOf(calendar)).toBeUndefined(),
+  );
 });
 
 test.each([

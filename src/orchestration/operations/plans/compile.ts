@@ -97,6 +97,8 @@ class PlanCompiler {
   #sourcesRecordingTo({ missingTasks, filesByChecksum, modes }: SourceReads): PlanSources {
     const opened = this.#opened;
     return {
+      encryptsSecrets: true,
+      fromFiles: this.#source.fromFiles,
       read: (plan) => opened.read(plan),
       script: (path, planFile) => {
         const script = opened.script(path, planFile);

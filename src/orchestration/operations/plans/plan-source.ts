@@ -20,6 +20,8 @@ export type TaskFinder = Pick<TaskLibrary, 'find' | 'withAliases'>;
 export interface PlanSource {
   /** Where the sources of uploads are, and the directory `downloads`. Absent: its plans cannot transfer files. */
   readonly directory?: string;
+  /** The parameters whose values were read from a file or a pipe. Tasks get them encrypted. */
+  readonly fromFiles?: readonly string[];
   /** Throws if there is no such plan. */
   open(plan: string): OpenedPlan;
   /** The plans in a directory, as `open` takes them. Undefined if `path` is not a directory. */

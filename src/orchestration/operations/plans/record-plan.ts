@@ -60,6 +60,7 @@ export const recordPlan = async <Result extends { readonly ok: boolean }>(
   const lookups = new Map<string, TaskLookup>();
   const missingTasks = new Set<string>();
   const sources: PlanSources = {
+    fromFiles: context.source.fromFiles,
     read: (name) => {
       const found = opened.read(name);
       if (found !== undefined)

@@ -21,7 +21,7 @@ import {
 import type { Schedule } from '../../plans/index.ts';
 import { knownSchedule } from '../../schedules/index.ts';
 import type { KnownSchedule } from '../../schedules/index.ts';
-import { clusterTime, warn } from '../context.ts';
+import { clusterTime } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { listAll } from '../reads.ts';
@@ -116,6 +116,7 @@ const definitionWrites = (key: string, value: Uint8Array, existing: Future | und
   ];
 };
 
+/** A replaced schedule stays paused. */
 export const storeSchedule = async (
   context: OperationContext,
   { name, schedule, replaces }: NewSchedule,
@@ -135,7 +136,10 @@ export const storeSchedule = async (
     );
   // Keep track of the replaced schedule's last run, which may still be in progress.
   const run = oldDefinition && knownSchedule(oldDefinition, oldState)?.state.run;
-  const state = { sinceMs: nowMs, isPaused: false, ...(run !== undefined && { run }) };
+  // Read by itself, because the old definition may be unreadable.
+  const previous = oldDefinition && readScheduleState(oldState?.value ?? noBytes);
+  const isPaused = previous?.ok === true && previous.value.isPaused;
+  const state = { sinceMs: nowMs, isPaused, ...(run !== undefined && { run }) };
   await client.batch(
     [
       ...definitionWrites(key, writeSchedule(schedule), oldDefinition),
@@ -143,13 +147,6 @@ export const storeSchedule = async (
     ],
     { timeoutMs },
   );
-  // Read by itself, because the old definition may be unreadable.
-  const previous = oldDefinition && readScheduleState(oldState?.value ?? noBytes);
-  if (previous?.ok === true && previous.value.isPaused)
-    warn(
-      context,
-      `the schedule ${name} was paused, and replacing it has ended the pause: to pause it again, use futurestore schedule pause ${name}`,
-    );
 };
 
 export const removeSchedule = async (

@@ -10,7 +10,6 @@ import type {
 } from '../../plans/index.ts';
 import {
   calendarProblem,
-  calendarWarning,
   parameterProblems,
   scheduledPlan,
   timeText,
@@ -83,8 +82,6 @@ export const addSchedule = async (
   checkTimes(request, nowMs);
   const schedule = await newSchedule(context, request);
   await storeSchedule(context, { name, schedule, replaces: replace }, nowMs);
-  const warning = request.begins.kind === 'again' ? calendarWarning(request.begins.calendar) : undefined;
-  if (warning !== undefined) warn(context, warning);
   return schedule;
 };
 

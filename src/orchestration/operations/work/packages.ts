@@ -1,11 +1,11 @@
 /** Stores data that is too large for an order, for the relays to fetch. */
 import { createHash } from 'node:crypto';
-import { FuturestoreError, resolveTo } from '../../../protocol/index.ts';
-import { packagePartKey } from '../../plans/index.ts';
-import type { CatalogKey, StoredPackage } from '../../plans/index.ts';
-import { encryptCatalog } from '../../work/index.ts';
-import { warn } from '../context.ts';
+import { resolveTo } from '../../../protocol/index.ts';
+import { nodeNamesText, packagePartKey } from '../../plans/index.ts';
+import type { StoredPackage } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import type { Targets } from '../nodes/targets.ts';
 import { signatureValidForMs } from './signed-work.ts';
 
 /** Well below the limit of a value, so that no server is busy for long with one of them. */
@@ -24,33 +24,26 @@ export const packageOf = (bytes: Uint8Array): Package => {
   return { place: { digest, parts: parts.length }, parts };
 };
 
-/** Errors that mean unusable certificates, rather than an unreachable cluster. */
-const certificateErrorCodes: ReadonlySet<string> = new Set([
-  'SEALED',
-  'CONFIGURATION_INVALID',
-  'PERMISSION_DENIED',
-]);
-
-/**
- * Encrypts the content for the nodes' certificates. If those cannot be used, for example through a relay, it warns and falls back to
- * `keys`: the public keys from the node records, by node.
- */
-export const encryptFor = async (
-  context: OperationContext,
+/** Encrypts the content for the nodes' certificates. Throws if it cannot, because any other key could be that of a server. */
+export const encryptedPackage = async (
+  { client, timeoutMs }: OperationContext,
   content: string,
-  keys: ReadonlyMap<string, CatalogKey>,
-): Promise<Uint8Array> => {
-  const { client, timeoutMs } = context;
-  let reason = 'this command connects through a relay (use --profile to connect directly)';
-  try {
-    const sealed = await client.sealPackage?.(Buffer.from(content), [...keys.keys()], { timeoutMs });
-    if (sealed !== undefined) return sealed;
-  } catch (error) {
-    if (!(error instanceof FuturestoreError) || !certificateErrorCodes.has(error.code)) throw error;
-    reason = error.message;
-  }
-  warn(context, `an attacker who controls a server could read what is sent to the nodes, because ${reason}`);
-  return encryptCatalog(content, keys);
+  { nodes, known }: Targets,
+): Promise<Package> => {
+  // A relay publishes its `catalogKey` only if it may fetch packages.
+  const ableNodes = new Set(known.flatMap(({ name, nodeRecord }) => (nodeRecord?.catalogKey ? name : [])));
+  const unableNodes = new Set(nodes.filter((node) => !ableNodes.has(node)));
+  if (unableNodes.size > 0)
+    throw new OrchestrationError(
+      'invalid_request',
+      `cannot send encrypted content to ${nodeNamesText(unableNodes)}: the policies must allow the relay to get shared/futurestore/**, which it checks when it starts`,
+    );
+  if (client.sealPackage === undefined)
+    throw new OrchestrationError(
+      'invalid_request',
+      'scripts, tasks and catalogs cannot be encrypted for their nodes through a relay: connect directly, with --profile',
+    );
+  return packageOf(await client.sealPackage(Buffer.from(content), nodes, { timeoutMs }));
 };
 
 /** Writes the package's parts to the store. By default they are kept for as long as a signature is valid. */

@@ -1,7 +1,7 @@
 /** Turns local scripts and tasks into work for nodes. Their files are stored once, encrypted for the target nodes. */
 import { amountOfBytes } from '../../../lib/text/index.ts';
-import { jsonText, nodeNamesText, parseStepName, sentBytesMax, sentModesName } from '../../plans/index.ts';
-import type { CatalogKey, NodeRecord, Plan, ScriptWork, Sent, Step, TaskWork } from '../../plans/index.ts';
+import { jsonText, parseStepName, sentBytesMax, sentModesName } from '../../plans/index.ts';
+import type { Plan, ScriptWork, Sent, Step, TaskWork } from '../../plans/index.ts';
 import { checksumOf } from '../../work/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
@@ -9,7 +9,7 @@ import { refuseOldRelays } from '../nodes/known-nodes.ts';
 import type { Targets } from '../nodes/targets.ts';
 import type { PlanToRun } from '../plans/compile.ts';
 import { normalizeWindowsScript } from '../plans/script-files.ts';
-import { encryptFor, packageOf, storePackage } from './packages.ts';
+import { encryptedPackage, storePackage } from './packages.ts';
 import type { Payload } from './payload.ts';
 
 /** Nodes should download larger files from elsewhere. */
@@ -32,26 +32,6 @@ export const scriptWork = (
     work: { kind: 'script', name, arguments: scriptArguments, sum: checksumOf(content) },
     payload: { files: new Map([[name, content]]) },
   };
-};
-
-/** The key with which to encrypt for each node. Throws if a node has published none. */
-const requirePublicKeys = (
-  nodes: readonly string[],
-  nodeRecords: ReadonlyMap<string, NodeRecord | undefined>,
-): Map<string, CatalogKey> => {
-  // Despite its name, a node's `catalogKey` is its public key for any payload.
-  const publicKeys = new Map<string, CatalogKey>();
-  for (const node of nodes) {
-    const key = nodeRecords.get(node)?.catalogKey;
-    if (key !== undefined) publicKeys.set(node, key);
-  }
-  const nodesWithoutKey = new Set(nodes.filter((node) => !publicKeys.has(node)));
-  if (nodesWithoutKey.size > 0)
-    throw new OrchestrationError(
-      'invalid_request',
-      `cannot send files to ${nodeNamesText(nodesWithoutKey)}: the policies do not allow the relay to get shared/futurestore/**`,
-    );
-  return publicKeys;
 };
 
 const checkFilesSize = (work: ScriptWork | TaskWork, files: Payload['files']): void => {
@@ -90,7 +70,6 @@ export const sendPayload = async <Work extends ScriptWork | TaskWork>(
   const hasSecrets = Object.keys(secrets).length > 0;
   if (!sendsFiles && !hasSecrets) return work;
 
-  const publicKeys = requirePublicKeys(nodes, nodeRecords);
   if (sendsFiles) checkFilesSize(work, files);
   const sent: Sent = {
     files: sendsFiles ? filesAsBase64(files, modes) : {},
@@ -102,10 +81,10 @@ export const sendPayload = async <Work extends ScriptWork | TaskWork>(
       'invalid_request',
       `the files and sensitive parameters of ${work.name} exceed ${amountOfBytes(sentBytesMax)}: have the nodes download them instead`,
     );
-  const encryptedPackage = packageOf(await encryptFor(context, json, publicKeys));
-  await storePackage(context, encryptedPackage);
+  const encrypted = await encryptedPackage(context, json, { nodes, known: allNodes });
+  await storePackage(context, encrypted);
   // `place` is the package's digest and number of parts, by which a relay finds it in the store.
-  return { ...work, sent: encryptedPackage.place };
+  return { ...work, sent: encrypted.place };
 };
 
 /** Steps that need the same files and secrets, such as one step of a loop for all its nodes. */

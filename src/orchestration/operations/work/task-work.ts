@@ -1,13 +1,6 @@
 /** Turns a request to run a Puppet task into the work of an order. A payload is the files and secrets that are sent with it. */
-import { knownTaskOf, taskValues, taskWorkOf, valueOfText } from '../../plans/index.ts';
-import type {
-  KnownTask,
-  ParameterValue,
-  TaskFacts,
-  TaskParameter,
-  TaskValues,
-  TaskWork,
-} from '../../plans/index.ts';
+import { knownTaskOf, taskValues, taskWorkOf, valueOfText, withSecrets } from '../../plans/index.ts';
+import type { KnownTask, ParameterValue, TaskParameter, TaskWork } from '../../plans/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
@@ -21,7 +14,7 @@ export interface TaskArgument {
   readonly value: ParameterValue;
   /** Written as `name=text`, so the parameter's type decides whether it is JSON. */
   readonly isBare?: true;
-  /** Read from a file or a pipe, which is how users pass a secret. */
+  /** Read from a file or a pipe, which is how users pass a secret, so it is encrypted. */
   readonly isFromFile?: true;
 }
 
@@ -29,8 +22,6 @@ export interface TaskRequest {
   readonly name: string;
   /** The arguments as the user entered them, by parameter name. */
   readonly typed: ReadonlyMap<string, TaskArgument>;
-  /** The parameters to treat as if the task had marked them as sensitive. */
-  readonly sensitive?: readonly string[];
   readonly noop: boolean;
 }
 
@@ -78,40 +69,6 @@ const valueOf = (parameter: TaskParameter | undefined, { value, isBare }: TaskAr
   return parameter === undefined ? value : parameter.type.ofText(value);
 };
 
-/** Most tasks do not mark their passwords, because in Bolt the mark only concerns the operator's own log. */
-const withRequestedSecrets = (
-  { name: task, parameters: declared }: TaskFacts,
-  { parameters, secrets }: TaskValues,
-  { typed, sensitive = [] }: TaskRequest,
-): Pick<TaskValues, 'parameters' | 'secrets'> => {
-  const known = [...(declared ?? typed).keys()];
-  // A misspelt name would leave the password unprotected. It is not quoted, because it could be the password itself.
-  if (!sensitive.every((name) => known.includes(name)))
-    throw new OrchestrationError(
-      'invalid_request',
-      `--sensitive needs the name of a parameter of ${task}, which has ${known.join(', ') || 'none'}`,
-    );
-  const entries = Object.entries(parameters);
-  return {
-    parameters: Object.fromEntries(entries.filter(([name]) => !sensitive.includes(name))),
-    secrets: { ...secrets, ...Object.fromEntries(entries.filter(([name]) => sensitive.includes(name))) },
-  };
-};
-
-const warnOfPlainFileValues = (
-  context: OperationContext,
-  { typed }: TaskRequest,
-  stored: TaskValues['parameters'],
-): void => {
-  const names = Object.keys(stored).filter((name) => typed.get(name)?.isFromFile === true);
-  if (names.length === 0) return;
-  const [subject, advice] =
-    names.length === 1
-      ? [`the value of ${names.join('')} is`, `if it is a secret, add --sensitive ${names.join('')}`]
-      : [`the values of ${names.join(', ')} are`, 'add --sensitive NAME for each secret'];
-  warn(context, `${subject} stored in plain text for everyone who can read the run: ${advice}`);
-};
-
 /** Validates the arguments, stores the task's files and secrets for the nodes, and returns the work. */
 export const taskWorkFor = async (
   context: OperationContext,
@@ -131,8 +88,10 @@ export const taskWorkFor = async (
       'invalid_request',
       `the task ${metadata.name} does not support --noop: its metadata has no supports_noop`,
     );
-  const { parameters, secrets } = withRequestedSecrets(metadata, checked, request);
-  warnOfPlainFileValues(context, request, parameters);
+  const { parameters, secrets } = withSecrets(
+    checked,
+    (name) => request.typed.get(name)?.isFromFile === true,
+  );
   for (const warning of warnings)
     warn(context, `${warning}. A number stays a string unless it is written as name:=4`);
   return sendPayload(context, taskWorkOf(task, parameters), { ...payload, secrets }, targets);

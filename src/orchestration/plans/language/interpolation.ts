@@ -33,6 +33,7 @@ export const referencesIn = (text: string): readonly Reference[] =>
 
 interface ReferenceWithValue extends Reference {
   readonly value: unknown;
+  readonly isUnknown: boolean;
 }
 
 const isNumber = (value: unknown): boolean => typeof value === 'number' || value instanceof WholeFloat;
@@ -48,6 +49,7 @@ export const interpolate = (
   part: YamlPart,
   template: string,
   lookUp: (name: string) => unknown,
+  isUnknown: (value: unknown) => boolean,
 ): Interpolated | typeof alreadyReported => {
   const references: ReferenceWithValue[] = [];
   for (const reference of referencesIn(template)) {
@@ -60,7 +62,8 @@ export const interpolate = (
     const value = argument instanceof Interpolated ? argument.text : argument;
     if (value !== undefined && !isInsertable(value))
       part.reportProblem(`$${name} is not a string or a number, so it cannot be part of a longer string`);
-    references.push({ ...reference, value });
+    const hasUnknownPart = argument instanceof Interpolated && argument.values.some((one) => one.isUnknown);
+    references.push({ ...reference, value, isUnknown: hasUnknownPart || isUnknown(value) });
   }
   if (!references.every(({ value }) => isInsertable(value))) return alreadyReported;
 
@@ -79,10 +82,11 @@ const insertValues = (template: string, references: readonly ReferenceWithValue[
   // The only references between two parameters are escaped dollar signs.
   const literalText = (from: number, nextParameter: Reference | undefined): string =>
     template.slice(from, nextParameter?.start).replaceAll(referencePattern, () => '$');
-  const values = parameters.map(({ name, value, end }, index) => ({
+  const values = parameters.map(({ name, value, end, isUnknown }, index) => ({
     name,
     value: String(value),
     after: literalText(end, parameters[index + 1]),
+    ...(isUnknown && { isUnknown }),
   }));
   return new Interpolated(literalText(0, parameters[0]), values);
 };

@@ -10,6 +10,7 @@ import type { ParameterValue } from '../parameters/parameter-values.ts';
 import { interpolate, referencesIn } from './interpolation.ts';
 import { Interpolated, isMap, alreadyReported, YamlPart, ResultReference } from './parts.ts';
 import { nameSuggestion, knownNames, forMessage } from './problems.ts';
+import type { SecretNames } from './sensitive-parameters.ts';
 import { anyType, parseType } from './types.ts';
 import type { ParameterType } from './types.ts';
 
@@ -32,8 +33,8 @@ export interface PlanArguments {
   readonly values: ReadonlyMap<string, Argument>;
   /** Where an outer plan passes the arguments. Problems are reported there, or else at the parameter's declaration. */
   readonly part?: YamlPart;
-  /** The arguments that have the value of an outer plan's `Sensitive` parameter. */
-  readonly sensitive?: ReadonlySet<string>;
+  /** The arguments that have a secret of an outer plan. */
+  readonly sensitive?: SecretNames;
 }
 
 const declarationKeywords = ['type', 'default', 'description'];
@@ -67,14 +68,10 @@ const readType = (part: YamlPart | undefined): ParameterType => {
   if (part === undefined || text === undefined) return anyType;
   const parsed = parseType(text);
   if (!parsed.ok) part.reportProblem(parsed.problem);
-  if (/\bSensitive\b/.test(text))
-    part.reportWarning(
-      'the value is stored unencrypted, unless it is passed to a sensitive parameter of a task',
-    );
   return parsed.ok ? parsed.type : anyType;
 };
 
-/** Warns if the default refers to one of `parameters`: `$name` is not expanded there, and a shell would silently drop it. */
+/** The default must not refer to one of `parameters`: `$name` is not expanded there, and a shell would silently drop it. */
 const readDefault = (
   part: YamlPart,
   type: ParameterType,
@@ -83,7 +80,9 @@ const readDefault = (
   // Searching the JSON finds the references in nested values too.
   for (const { name, written } of referencesIn(JSON.stringify(part.value)))
     if (isMap(parameters.value) && Object.hasOwn(parameters.value, name))
-      part.reportWarning(`${written} is not expanded: parameters are substituted only in steps`);
+      part.hazard(
+        `${written} is not expanded in a default: use it in the steps, or, if you mean the text itself, rename the parameter ${name}`,
+      );
   return valueFromPlanFile(type, part);
 };
 
@@ -217,13 +216,13 @@ export const substitute = (
   values: Values,
   parameterNames: readonly string[],
   steps: ReadonlySet<unknown>,
+  isPlaceholder: PlaceholderTest,
 ): unknown => {
   const { value, raw } = part;
-  if (isList(value)) return part.items().map((item) => substitute(item, values, parameterNames, steps));
-  if (isMap(value))
-    return Object.fromEntries(
-      part.fields().map(([name, field]) => [name, substitute(field, values, parameterNames, steps)]),
-    );
+  const inMember = (member: YamlPart): unknown =>
+    substitute(member, values, parameterNames, steps, isPlaceholder);
+  if (isList(value)) return part.items().map(inMember);
+  if (isMap(value)) return Object.fromEntries(part.fields().map(([name, field]) => [name, inMember(field)]));
   if (typeof value !== 'string' || !value.includes('$')) return raw;
 
   const { step = '', path = '' } = wholeResultReference.exec(value)?.groups ?? {};
@@ -235,7 +234,7 @@ export const substitute = (
   const lookUp = (name: string): unknown => lookUpOrReport(name, part, values, parameterNames, steps);
   const { bare, braced } = wholeParameterReference.exec(value)?.groups ?? {};
   const parameterName = bare ?? braced;
-  if (parameterName === undefined) return interpolate(part, value, lookUp);
+  if (parameterName === undefined) return interpolate(part, value, lookUp, isPlaceholder);
   const parameterValue = lookUp(parameterName);
   return parameterValue === undefined ? alreadyReported : parameterValue;
 };

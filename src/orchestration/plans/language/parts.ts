@@ -27,7 +27,13 @@ export class Interpolated {
   /** The literal text before the first value. */
   readonly start: string;
   /** Each inserted parameter, with the literal text that follows it. */
-  readonly values: readonly { readonly name: string; readonly value: string; readonly after: string }[];
+  readonly values: readonly {
+    readonly name: string;
+    readonly value: string;
+    readonly after: string;
+    /** The value only stands for the real one, so its characters mean nothing. */
+    readonly isUnknown?: true;
+  }[];
 
   constructor(start: string, values: Interpolated['values']) {
     this.text = start + values.map(({ value, after }) => value + after).join('');

@@ -20,8 +20,8 @@ import type { PlanArguments, Values } from './parameters.ts';
 import { isMap, alreadyReported, YamlPart, readUnquoted } from './parts.ts';
 import { forMessage } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
-import { sensitiveArguments, sensitiveNames, warnOfUnmarkedSecrets } from './sensitive-parameters.ts';
-import { notExpanded } from './shell-line.ts';
+import { followSecrets, secretNamesOf } from './sensitive-parameters.ts';
+import type { SecretNames, SecretSources } from './sensitive-parameters.ts';
 import { draftOf, kindOfStep, noExpressionsAdvice, stepName } from './step.ts';
 import type { StepDraft, StepKind } from './step.ts';
 import { readWhen } from './when.ts';
@@ -34,7 +34,7 @@ export interface PlanFile {
   readonly content: Uint8Array;
 }
 
-export interface PlanSources {
+export interface PlanSources extends SecretSources {
   /** Undefined if there is no plan of this name. */
   readonly read: (name: string) => PlanFile | undefined;
   /** Reads a script that `planFile` names. Absent if this source has no scripts. */
@@ -83,7 +83,7 @@ export interface FoundPlan {
 interface FileScope {
   readonly parameterValues: Values;
   readonly parameterNames: readonly string[];
-  readonly sensitiveNames: ReadonlySet<string>;
+  readonly secretNames: SecretNames;
   /** As written in the file, so not necessarily strings. */
   readonly stepNames: ReadonlySet<unknown>;
   readonly timeoutMs: number;
@@ -160,7 +160,7 @@ export class PlanReader {
     const scope: FileScope = {
       parameterValues,
       parameterNames: namesDeclared(root),
-      sensitiveNames: sensitiveNames(root, parameterValues, planArguments.sensitive),
+      secretNames: secretNamesOf(root, parameterValues, planArguments.sensitive, this.#sources),
       stepNames: new Set(entries.map((entry) => entry.field('name')?.value)),
       timeoutMs: timeoutMs ?? defaultPlanTimeoutMs,
       planStack: [...enclosingPlans, name],
@@ -206,11 +206,12 @@ export class PlanReader {
     if (!isMap(original.value))
       return original.reportProblem('must be a map with a name, such as - name: web');
     reportEmptyKeywords(original);
-    const value = substitute(original, scope.parameterValues, scope.parameterNames, scope.stepNames);
+    const { parameterValues, parameterNames, stepNames, secretNames } = scope;
+    const value = substitute(original, parameterValues, parameterNames, stepNames, this.#isUnknownLoopNode);
     const substituted = original.copyWith({ value });
     const step = this.#hooks.step?.(substituted) ?? substituted;
     if (isCommandAnUnsetParameter(original, step)) return emptyItem(step, index);
-    return this.#readItem(step, index, scope, sensitiveArguments(original, step, scope.sensitiveNames));
+    return this.#readItem(step, index, scope, followSecrets(original, step, secretNames, this.#sources));
   }
 
   /** Parses one step or sub-plan, with its dependencies. */
@@ -218,7 +219,7 @@ export class PlanReader {
     step: YamlPart,
     index: number,
     { timeoutMs, planStack }: FileScope,
-    sensitive: ReadonlySet<string>,
+    sensitive: SecretNames,
   ): Item | undefined {
     this.#stepCount += 1;
     if (this.#stepCount > stepsMax)
@@ -230,8 +231,7 @@ export class PlanReader {
     const kind = kindOfStep(part);
     let content: Item['content'];
     if (kind === 'plan') content = this.#readSubPlan(part, planStack, sensitive);
-    else if (kind !== undefined) content = this.#readDraft(part, kind, timeoutMs);
-    if (content?.kind === 'step') warnOfUnmarkedSecrets(part, content.draft.work, sensitive);
+    else if (kind !== undefined) content = this.#readDraft(part, kind, timeoutMs, sensitive);
     // A step without a valid name is dropped only now, so that the problems of its content are reported too.
     if (name === undefined) return undefined;
     const require = part.field('require')?.texts();
@@ -260,7 +260,12 @@ export class PlanReader {
     };
   }
 
-  #readDraft(step: YamlPart, kind: Exclude<StepKind, 'plan'>, timeoutMs: number): Item['content'] {
+  #readDraft(
+    step: YamlPart,
+    kind: Exclude<StepKind, 'plan'>,
+    timeoutMs: number,
+    secretNames: SecretNames,
+  ): Item['content'] {
     const { upload } = this.#sources;
     const draft = draftOf(step, kind, {
       files: upload && { sourceOf: (path) => upload(path, step.file) },
@@ -273,6 +278,7 @@ export class PlanReader {
       // These two return a string to report a problem.
       scriptOf: (file) => this.#sources.script?.(file, step.file) ?? `there is no file ${forMessage(file)}`,
       taskOf: (name) => this.#sources.task?.(name) ?? `there is no task ${forMessage(name)}`,
+      secretNames,
       keepSecret: (work, parameters) => this.secrets.set(work, parameters),
     });
     if (draft !== undefined) this.#hooks.draft?.(step, draft);
@@ -298,11 +304,7 @@ export class PlanReader {
     return selected;
   }
 
-  #readSubPlan(
-    step: YamlPart,
-    planStack: readonly string[],
-    sensitive: ReadonlySet<string>,
-  ): Item['content'] {
+  #readSubPlan(step: YamlPart, planStack: readonly string[], sensitive: SecretNames): Item['content'] {
     const part = step.field('plan');
     const name = part?.text();
     const noop = step.field('noop')?.flag() ?? false;
@@ -358,9 +360,6 @@ export class PlanReader {
         this.#loopNode = node;
         const group = readWith(new Map([[parameter, node]]));
         this.#loopNode = undefined;
-        // Without a cluster, the node is the text of a selector. A real node's name has no star.
-        const found = this.problems.splice(problemsBefore);
-        this.problems.push(...found.filter(({ message }) => !message.endsWith(notExpanded(parameter))));
         // The other nodes would only repeat an error, or ask for the same data.
         const hasFailed =
           this.wanted.length > 0 ||

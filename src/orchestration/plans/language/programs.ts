@@ -12,6 +12,9 @@ export const programMatcher = (patterns: string): ((word: string) => boolean) =>
 
 export const shells = 'sh ash bash dash ksh mksh zsh csh tcsh fish pwsh tclsh';
 
+/** The interpreters of other languages, perhaps with a version, as in `python3.12`. */
+export const languages = '(?:python|perl|ruby|php|lua)[\\d.]* node nodejs';
+
 /** The wrappers whose names are rarely anything else, even among another program's arguments. */
 export const unmistakableWrappers = 'sudo doas runuser pkexec setpriv exec xargs chroot nsenter';
 

@@ -1,49 +1,122 @@
-/** Follows a plan's `Sensitive` parameters to its tasks, also through sub-plans. Only a task's own metadata gets a value encrypted. */
-import type { Step } from '../plan.ts';
+/** Follows a plan's secrets to its steps, also through sub-plans. Only a task's parameters can be encrypted. */
+import { isList } from '../../../lib/values/index.ts';
+import { patchTask } from '../tasks/tasks.ts';
 import { referencesIn } from './interpolation.ts';
 import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 
-/** The plan's parameters that have a sensitive value: by their type, or because an outer plan passes one (`inherited`). */
-export const sensitiveNames = (
+/** A `Sensitive` value is never stored as text. One from a file need not be a secret, so other steps than tasks may use it. */
+type Origin = 'sensitive' | 'file';
+
+/** By the name of a parameter. */
+export type SecretNames = ReadonlyMap<string, Origin>;
+
+/** What the source of a plan knows about secrets. */
+export interface SecretSources {
+  /** The parameters of the outermost plan whose values were read from a file or a pipe, which is how users pass a secret. */
+  readonly fromFiles?: readonly string[] | undefined;
+  /** The caller encrypts the secrets for the nodes. The servers cannot, so a schedule or a published plan passes every value as text. */
+  readonly encryptsSecrets?: true;
+}
+
+const storedPlanAdvice = 'have the task read a file on the node, or get the value of a future';
+
+const isSensitiveType = (type: unknown): boolean =>
+  typeof type === 'string' && /\bSensitive\b/.test(type.replaceAll(/'[^']*'|"[^"]*"|\/[^/]*\//g, ''));
+
+/** The plan's parameters that have a secret. `inherited` are those that get one from an outer plan, if there is one. */
+export const secretNamesOf = (
   plan: YamlPart,
   values: ReadonlyMap<string, unknown>,
-  inherited: ReadonlySet<string> | undefined,
-): ReadonlySet<string> => {
-  const isSensitive = (name: string): boolean => {
-    const type = plan.field('parameters')?.field(name)?.field('type')?.value;
-    return inherited?.has(name) === true || (typeof type === 'string' && /\bSensitive\b/.test(type));
-  };
-  return new Set([...values.keys()].filter((name) => values.get(name) !== null && isSensitive(name)));
+  inherited: SecretNames | undefined,
+  { fromFiles = [], encryptsSecrets }: SecretSources,
+): SecretNames => {
+  const names = new Map(inherited ?? fromFiles.map((name): [string, Origin] => [name, 'file']));
+  for (const [name, value] of values) {
+    const type = plan.field('parameters')?.field(name)?.field('type');
+    if (value === null) names.delete(name);
+    else if (isSensitiveType(type?.value)) {
+      if (encryptsSecrets === true) names.set(name, 'sensitive');
+      else {
+        names.delete(name);
+        type
+          ?.copyWith({ where: `parameter ${name}` })
+          .hazard(`a schedule or a published plan cannot store a Sensitive value: ${storedPlanAdvice}`);
+      }
+    }
+  }
+  return names;
 };
 
-/** The names in a step's `parameters` that get such a value. `written` is the step before the substitution, and `step` after it. */
-export const sensitiveArguments = (
-  written: YamlPart,
-  step: YamlPart,
-  names: ReadonlySet<string>,
-): ReadonlySet<string> => {
+/** The secrets that a value refers to, at any depth. */
+const secretsIn = (value: unknown, names: SecretNames): readonly string[] => {
+  if (typeof value === 'string')
+    return referencesIn(value).flatMap(({ name }) => (names.has(name) ? name : []));
+  return isList(value) || isMap(value) ? Object.values(value).flatMap((one) => secretsIn(one, names)) : [];
+};
+
+/** The names in a step's `parameters` that get a secret. */
+const secretArguments = (written: YamlPart, step: YamlPart, names: SecretNames): SecretNames => {
   const before = written.field('parameters');
   const after = step.field('parameters')?.value;
-  if (names.size === 0 || before === undefined || !isMap(after)) return new Set();
-  const usesSensitiveValue = (argument: string): boolean => {
+  const found = new Map<string, Origin>();
+  if (before === undefined || !isMap(after)) return found;
+  for (const argument of Object.keys(after)) {
     // With `parameters: $all`, one reference supplies every argument.
-    const source = isMap(before.value) ? before.field(argument)?.value : before.value;
-    return referencesIn(JSON.stringify(source ?? null)).some(({ name }) => names.has(name));
-  };
-  return new Set(Object.keys(after).filter(usesSensitiveValue));
+    const used = secretsIn(isMap(before.value) ? before.field(argument)?.value : before.value, names);
+    if (used.length > 0)
+      found.set(argument, used.some((name) => names.get(name) === 'sensitive') ? 'sensitive' : 'file');
+  }
+  return found;
 };
 
-export const warnOfUnmarkedSecrets = (
-  step: YamlPart,
-  work: Step['work'],
-  sensitive: ReadonlySet<string>,
-): void => {
-  if (work.kind !== 'task') return;
-  for (const name of sensitive)
-    if (Object.hasOwn(work.parameters, name))
-      step.reportWarning(
-        `${forMessage(name)} gets a Sensitive value, which is stored in plain text for everyone who can read the run, because the task ${work.name} does not mark it: add "sensitive": true to that parameter in the task's metadata`,
+/** The keywords that give a value to a program or a class, as one would give it a password. */
+const inputKeywords: ReadonlySet<string> = new Set([
+  'command',
+  'arguments',
+  'env_vars',
+  'apply',
+  'parameters',
+  'check',
+]);
+
+const reportStoredSecrets = (keyword: string, field: YamlPart, names: SecretNames): void => {
+  for (const name of secretsIn(field.value, names))
+    if (names.get(name) === 'sensitive')
+      field.hazard(
+        `$${name} is Sensitive, but would be stored as text for everyone who can read the run: pass it to a task in parameters, which encrypts it`,
       );
+    else if (inputKeywords.has(keyword))
+      field.reportWarning(
+        `$${name} comes from a file, but is stored as text for everyone who can read the run: if it is a secret, pass it to a task`,
+      );
+};
+
+/**
+ * Returns the arguments that a task must get encrypted, or that a sub-plan inherits as secrets, and reports the other uses of secrets.
+ * `written` is the step before the substitution, and `step` after it.
+ */
+export const followSecrets = (
+  written: YamlPart,
+  step: YamlPart,
+  names: SecretNames,
+  { encryptsSecrets }: SecretSources,
+): SecretNames => {
+  if (names.size === 0) return names;
+  const task = step.field('task')?.value;
+  const passesSecrets = task !== undefined || step.field('plan') !== undefined;
+  for (const [keyword, field] of written.fields())
+    if (keyword !== 'parameters' || !passesSecrets) reportStoredSecrets(keyword, field, names);
+  const found = secretArguments(written, step, names);
+  if (task === undefined) return found;
+  // No parameter of the built-in patch task is a secret, wherever its value comes from.
+  const secrets = new Map([...found].filter(([, origin]) => task !== patchTask || origin !== 'file'));
+  if (encryptsSecrets === true) return secrets;
+  for (const name of secrets.keys())
+    written
+      .field('parameters')
+      ?.hazard(
+        `${name} gets a value from a file, which a schedule or a published plan cannot encrypt: ${storedPlanAdvice}; if it is no secret, give it on the command line`,
+      );
+  return new Map();
 };

@@ -13,6 +13,8 @@ export interface HereDocument {
   readonly isQuoted: boolean;
   /** `<<-END` */
   readonly stripsTabs: boolean;
+  /** The words of the later commands in its pipeline, as in `cat <<END | psql`. */
+  readonly pipedTo: (readonly string[])[];
 }
 
 /** The simple command that is being read. All words are as written, with their quotes. */
@@ -146,6 +148,8 @@ class Scanner {
       const endsCommand = !isRedirection && !isBlank;
       if (isRedirection) list.redirection = separator;
       if (endsCommand) list.words = [];
+      if (separator === '|')
+        for (const { document } of list.pendingDocuments) document.pipedTo.push(list.words);
       if (separator === '(') openParentheses += 1;
       if (separator === ')') {
         if (isSubstitution && openParentheses === 0) return 'complete';
@@ -336,6 +340,7 @@ const documentOf = (word: string, operatorText: string): HereDocument => ({
   delimiter: word.replaceAll(/\\(.)|'([^']*)'|"([^"]*)"/g, '$1$2$3'),
   isQuoted: /['"\\]/.test(word),
   stripsTabs: operatorText === '<<-',
+  pipedTo: [],
 });
 
 export const isEndOf = ({ delimiter, stripsTabs }: HereDocument, line: string): boolean =>

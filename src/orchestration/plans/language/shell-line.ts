@@ -4,14 +4,20 @@
  *
  * With the value `a;b $c`:
  *
- *   echo $value            becomes   echo 'a;b' '$c'
  *   echo "$value"          becomes   echo "a;b \$c"
+ *   echo $value            becomes   echo 'a;b' '$c', which is a hazard, because the value is two words
  *   sh -c "echo $value"    is refused, because a second shell would parse the value
+ *
+ * The line for a given input must never change: a node compiles a signed plan itself, with any version, and compares the commands.
  */
+import {
+  isBareForOtherShell,
+  isEmbeddedInCodeForAnotherShell,
+  runnerOfSurroundingCode,
+} from './embedded-code.ts';
 import { assignment, invocationsIn } from './invocations.ts';
-import type { Invocation } from './invocations.ts';
 import type { Interpolated, YamlPart } from './parts.ts';
-import { programMatcher, shells } from './programs.ts';
+import { forMessage } from './problems.ts';
 import { contextAfter, isEndOf } from './shell-context.ts';
 import type { OpenCommand, ShellContext } from './shell-context.ts';
 
@@ -24,20 +30,8 @@ const refuse = (where: string): Escaped => ({ ok: false, where });
 /** Only letters, digits, spaces, non-ASCII characters, and punctuation that is not special to a shell. */
 const harmlessText = /^(?:[\w@%+=:,./ -]|[^\0-\x7f])*$/;
 const simpleArithmetic = /^[\w +*/%.-]*$/;
-const starOrLeadingTilde = /\*|(?:^|\s)~/;
 const reservedWord = /^(?:if|then|else|elif|fi|do|done|case|esac|while|until|for|in|function|select|coproc)$/;
 const declaration = /^(?:export|readonly|local|declare)$/;
-/** A shell, or a program that starts one, with or without its directory. */
-const isShell = programMatcher(`${shells} su runuser flock`);
-const isSu = programMatcher('su runuser');
-const isSsh = programMatcher('ssh');
-const sshOptionWithValue = /^-[46AaCfGgKkMNnqsTtVvXxYy]*[BbcDEeFIiJLlmOoPpQRSWw]$/;
-const sshFlagsOrEnd = /^-(?:[46AaCfGgKkMNnqsTtVvXxYy]+|-)$/;
-/** `-c`, also after other flags as in `-ec`. */
-const scriptOption = /^-[a-z]*c$/;
-
-export const notExpanded = (parameter: string): string =>
-  `the value of $${parameter} is passed as data, so the shell does not expand its * or ~`;
 
 /**
  * Builds the line from the literal `start`, and each value with the literal text `after` it. If a value cannot be inserted safely, reports
@@ -50,17 +44,53 @@ export const shellLine = (
   // A parameter that makes up the whole command is meant as shell code, and is not quoted.
   if (values.length === 1 && `${start}${values[0]?.after ?? ''}`.trim() === '') return unescapedLine;
   let line = start;
-  for (const { name, value, after } of values) {
+  for (const [index, { name, value, after, isUnknown }] of values.entries()) {
     const context = contextAfter(line);
     const escaped = escapeAsData(value, context, after);
     if (!escaped.ok)
       return part.reportProblem(
         `the value of $${name} cannot be passed as data ${escaped.where}: pass it in env_vars, and use that variable`,
       );
-    if (context.quoting === 'none' && starOrLeadingTilde.test(value)) part.reportWarning(notExpanded(name));
+    // Any plain word can stand for the later values, since they are inserted as data.
+    const rest = values
+      .slice(index)
+      .map((later) => later.after)
+      .join('x');
+    const hazard = isUnknown === true ? undefined : hazardOf(name, value, context, line, rest);
+    if (hazard !== undefined) part.hazard(`the value of $${name} ${hazard}`);
     line += escaped.text + after;
   }
   return line;
+};
+
+/** Why the value, although it is escaped, may not mean what was typed. `line` precedes it, and `rest` follows it. */
+const hazardOf = (
+  name: string,
+  value: string,
+  context: ShellContext,
+  line: string,
+  rest: string,
+): string | undefined => {
+  const { quoting, command } = context;
+  if (quoting === 'comment' || quoting === 'arithmetic') return undefined;
+  const runner = harmlessText.test(value) ? undefined : runnerOfSurroundingCode(context, line, rest);
+  if (runner !== undefined)
+    return `has special characters, and would become part of the code that ${forMessage(runner)} runs: pass it in env_vars or as an argument of its own, and let that code read it from there`;
+
+  const viaVariable = `set env_vars: { NAME: $${name} } and write \${$}NAME`;
+  const hasWhitespace = /[ \t\n]/.test(value);
+  if (hasWhitespace && isEmbeddedInCodeForAnotherShell(context, rest) && isBareForOtherShell(context))
+    return `has a space, at which a second shell would split it: quote it for both shells, as in "… '$${name}'", or, for several words, ${viaVariable}`;
+  const isBare = quoting === 'none' || (quoting === 'expansion' && !/["']/.test(command.word));
+  if (!isBare) return undefined;
+  const isOneWord = mustStayOneWord(command);
+  if (hasWhitespace && !isOneWord)
+    return `has whitespace, and would become several words: write "$${name}", or, for several words, ${viaVariable}`;
+  if (value.includes('*') && !isOneWord)
+    return `has a *, which would not be expanded: write "$${name}", or, to expand it, ${viaVariable}`;
+  if (value.startsWith('~') && /(?:^|[=:])$/.test(command.word))
+    return `starts with a ~, which would not be expanded: give the full path, or write "$${name}" if you mean the character`;
+  return undefined;
 };
 
 /** Escapes a value for its immediate context, and then for any here-document and backticks around that. */
@@ -133,53 +163,7 @@ const escapeInDoubleQuotes = (text: string): string => text.replaceAll(/["$`\\]/
 /** Puts a backslash before each dollar sign, backtick and backslash. */
 const escapeExpansions = (text: string): string => text.replaceAll(/[$`\\]/g, String.raw`\$&`);
 
-/** True for `sh -c "deploy $version"`. False if the value is all of the code, as in `sh -c "$command"`, which is meant as code. */
-const isEmbeddedInCodeForAnotherShell = ({ quoting, command }: ShellContext, textAfter: string): boolean => {
-  const { words: wordsBefore, word: startOfWord, redirection } = command;
-  const { invocations } = invocationsIn(wordsBefore);
-  if (quoting === 'document') return invocations.some(runsItsInput);
-  // The target of a redirection is not passed to the program.
-  if (redirection !== undefined) return false;
-  const isWholeWord = isAloneInWord(startOfWord, textAfter);
-  const joiner = invocations.find(({ program }) => program === 'eval' || isSsh(program));
-  if (joiner !== undefined) {
-    // These join their arguments into one line. The value can be all of it, as in `eval "$command"` and `ssh HOST "$command"`.
-    if (joiner.program === 'eval') return !isWholeWord || joiner.arguments.length > 0;
-    const operands = sshOperands(joiner.arguments);
-    if (operands.length > 0) return !isWholeWord || operands.length > 1;
-    // A quoted value is now the host or belongs to an option. Of these, only `-o` can have a command in it.
-    return quoting === 'none' || /^-\w*o$/.test(joiner.arguments.at(-1) ?? '') || /^["']?-/.test(startOfWord);
-  }
-  const isInScript = wordsBefore.some(isShell) && scriptOption.test(wordsBefore.at(-1) ?? '');
-  return isInScript && !isWholeWord;
-};
-
-/** `ssh HOST <<END`, `bash -e <<END` and `su app <<END` run the here-document. `bash script.sh <<END` only reads it as input. */
-const runsItsInput = ({ program, arguments: words }: Invocation): boolean => {
-  if (isSsh(program)) return true;
-  const operandsMax = isSu(program) && !words.some((word) => scriptOption.test(word)) ? 1 : 0;
-  return isShell(program) && words.filter((word) => !word.startsWith('-')).length <= operandsMax;
-};
-
-/** The host, and the words of the remote command. */
-const sshOperands = (words: readonly string[]): readonly string[] => {
-  const hostAt = words.findIndex(
-    (word, index) => !word.startsWith('-') && !sshOptionWithValue.test(words[index - 1] ?? ''),
-  );
-  if (hostAt < 0) return [];
-  // ssh also reads options after the host, as in `ssh db1 -- "$command"`.
-  return words.slice(hostAt).filter((word) => !sshFlagsOrEnd.test(word));
-};
-
-/** Whether the value's word has nothing else in it, except perhaps a pair of quotes. */
-const isAloneInWord = (startOfWord: string, textAfter: string): boolean => {
-  const endOfWord = /^(?:[\s;&|)]|$)/;
-  if (startOfWord === '') return endOfWord.test(textAfter);
-  const isBetweenQuotes = (startOfWord === '"' || startOfWord === "'") && textAfter.startsWith(startOfWord);
-  return isBetweenQuotes && endOfWord.test(textAfter.slice(1));
-};
-
-/** Quotes a value that is outside any quotes. Like an unquoted shell variable, it is usually split into words. */
+/** Quotes a value that is outside any quotes. Like an unquoted shell variable, it is usually split into words, which only stored plans may rely on. */
 const quoteBareValue = (value: string, command: OpenCommand, textAfter: string): string => {
   const isOneWord = mustStayOneWord(command);
   const words = isOneWord ? [value] : value.split(/[ \t\n]/);

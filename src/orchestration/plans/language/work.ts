@@ -7,12 +7,13 @@ import { defaultBackWithinMs } from '../runs/default-limits.ts';
 import { isClassName, isClassParameter, isEnvironment, isServiceName, isTag } from '../orders/names.ts';
 import type { ValueBinding } from '../plan.ts';
 import { jsonText, WholeFloat, type ParameterValue } from '../parameters/parameter-values.ts';
-import { taskValues, type TaskValues } from '../tasks/task-values.ts';
+import { taskValues, withSecrets, type TaskValues } from '../tasks/task-values.ts';
 import { patchTask, taskWorkOf, type KnownTask } from '../tasks/tasks.ts';
 import type { ClassSection, ProgramSettings, RebootWork, ScriptWork, Work } from '../orders/work.ts';
 import { Interpolated, isMap, ResultReference } from './parts.ts';
 import type { YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
+import type { SecretNames } from './sensitive-parameters.ts';
 import { shellLine } from './shell-line.ts';
 
 /** The compiler's callbacks: lookups of scripts and tasks, which return a string for an error, and collectors of special parameters. */
@@ -20,6 +21,8 @@ export interface Programs {
   /** The script's name and checksum. `file` is relative to the plan. */
   readonly scriptOf: (file: string) => Pick<ScriptWork, 'name' | 'sum'> | string;
   readonly taskOf: (name: string) => KnownTask | string;
+  /** The parameters that get a secret of the plan, whether or not the task marks them as sensitive. */
+  readonly secretNames: SecretNames;
   /** Receives a task's sensitive parameters, which must not be stored in the plan. */
   readonly keepSecret: (work: Work, parameters: TaskValues['secrets']) => void;
   /** Receives each parameter whose value comes from an earlier step's result. */
@@ -161,7 +164,7 @@ const readTaskParameters = (
 export const taskWork = (
   task: YamlPart,
   allParameters: YamlPart | undefined,
-  { taskOf, keepSecret, keepValue }: Programs,
+  { taskOf, secretNames, keepSecret, keepValue }: Programs,
   { runAs, parallel }: ProgramSettings,
 ): Work | undefined => {
   const name = task.text();
@@ -180,7 +183,8 @@ export const taskWork = (
   if (literalValues === undefined) return undefined;
 
   // Check the parameters against the metadata, and separate the sensitive ones.
-  const { parameters, secrets, problems, warnings } = taskValues(metadata, literalValues, deferredNames);
+  const checked = taskValues(metadata, literalValues, deferredNames);
+  const { parameters, secrets, problems, warnings } = withSecrets(checked, (one) => secretNames.has(one));
   for (const problem of problems) (literals ?? task).reportProblem(problem);
   for (const warning of warnings) (literals ?? task).reportWarning(warning);
   const exposedSecret = deferredNames.find((parameter) => metadata.parameters?.get(parameter)?.isSensitive);

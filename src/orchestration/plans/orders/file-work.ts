@@ -55,9 +55,9 @@ export interface UploadWork extends Transfer {
   readonly action: 'upload';
   /** It may replace a directory that is not empty. */
   readonly replace?: true;
-  /** Octal digits. Absent: the source's modes. */
+  /** Octal digits. Absent: the modes of what it replaces, or else the source's. */
   readonly mode?: string;
-  /** USER or USER:GROUP. Absent: the relay's user. */
+  /** USER or USER:GROUP. Absent: the owners of what it replaces, or else the relay's user. */
   readonly owner?: string;
   /** Present together with `attached`. */
   readonly content?: FileContent;

@@ -2,13 +2,17 @@
  * Programs, options, variables and parameters that are known to turn data into code. A published plan must not pass them a value that
  * its requester chooses freely. These lists cannot be complete, so the publisher is also shown everything else that gets such a value.
  */
-import { anyOf, programMatcher, shells, unmistakableWrappers, wrappers } from '../language/programs.ts';
-
-/** As in `python3.12`. */
-const optionalVersion = '[\\d.]*';
+import {
+  anyOf,
+  languages,
+  programMatcher,
+  shells,
+  unmistakableWrappers,
+  wrappers,
+} from '../language/programs.ts';
 
 /** Programs that run a script file, and pass the remaining arguments to it. */
-const interpreters = `${shells} (?:python|perl|ruby|php|lua)${optionalVersion} node nodejs`;
+const interpreters = `${shells} ${languages}`;
 
 /** Programs that run their arguments even when they are not the command's first word, like `sh` in `docker exec web sh -c`. */
 const launchers = `${interpreters} ${unmistakableWrappers} su ssh eval`;

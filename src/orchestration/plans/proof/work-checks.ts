@@ -50,6 +50,15 @@ const choosesProgramOrOption = (domain: Domain): boolean => {
 
 const checkCommand = (work: CommandWork, findings: ProofFindings): readonly Fault[] => {
   const { command, envVars = {} } = work;
+  // Whether a listed value such as 'old shop' arrives whole depends on its place in the line, which the compiler checks.
+  const specialChoice = parametersIn(command).find((parameter) => {
+    const domain = findings.domainOf(parameter);
+    return domain.choices !== undefined && wordFault(parameter, domain) !== undefined;
+  });
+  if (specialChoice !== undefined) {
+    findings.requestVariants(specialChoice);
+    return [];
+  }
   if (openParametersIn([command, envVars], findings).length === 0) return [];
   // In `$tool $name`, an open `$name` may be safe with one tool and unsafe with another. So the check is postponed: the plan is compiled
   // and checked again for each choice of `$tool`.

@@ -92,3 +92,13 @@ export const taskValues = (
   }
   return { problems, warnings, parameters, secrets };
 };
+
+/** Treats further parameters as sensitive. Most tasks do not mark their passwords, because in Bolt the mark only concerns the operator's log. */
+export const withSecrets = (values: TaskValues, isSecret: (name: string) => boolean): TaskValues => {
+  const entries = Object.entries(values.parameters);
+  return {
+    ...values,
+    parameters: Object.fromEntries(entries.filter(([name]) => !isSecret(name))),
+    secrets: { ...values.secrets, ...Object.fromEntries(entries.filter(([name]) => isSecret(name))) },
+  };
+};

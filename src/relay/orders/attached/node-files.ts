@@ -34,7 +34,7 @@ import {
 } from '../../../orchestration/transfer/index.ts';
 import type { Channel, ReadOptions } from '../../../orchestration/transfer/index.ts';
 import { isWithin, notInDirectories } from '../allowed-directories.ts';
-import { accessChanges } from './access-changes.ts';
+import { accessKeeper } from './existing-access.ts';
 import type { UploadedDirectories } from './uploaded-directories.ts';
 
 export interface TransferContext {
@@ -71,6 +71,8 @@ const locationCheckFor = (directories: readonly string[] | undefined): FileCheck
 export interface Upload extends Placement {
   /** Allows the upload to replace a directory that has other contents. */
   readonly replace?: true;
+  /** The order specifies the mode, so an existing entry does not keep its own. */
+  readonly setsMode?: true;
 }
 
 interface UploadContext extends TransferContext {
@@ -99,19 +101,19 @@ const ownerProblemOf = (descriptor: number, owner: UploadContext['owner']): stri
   return owner === undefined || (uid === owner.uid && gid === owner.gid) ? undefined : 'has another owner';
 };
 
-/** Whether the file or tree at `path` already has this content and the requested owner, and lies within the allowed directories. */
-const isUpToDate = async (
+/** The file or tree at `path`, if it could have this content, has the requested owner, and lies within the allowed directories. */
+const comparableContentAt = async (
   path: string,
   content: FileContent,
   { owner, signal }: UploadContext,
   locationProblemOf: FileCheck,
-): Promise<boolean> => {
+): Promise<FileContent | undefined> => {
   const existing = lstatSync(path, { throwIfNoEntry: false });
   const couldMatch =
     content.isDirectory === true
       ? existing?.isDirectory()
       : existing?.isFile() && existing.size === content.bytes;
-  if (couldMatch !== true) return false;
+  if (couldMatch !== true) return undefined;
   let isFullyRead = true;
   const options: ReadOptions = {
     refusal: (descriptor) => locationProblemOf(descriptor) ?? ownerProblemOf(descriptor, owner),
@@ -122,7 +124,7 @@ const isUpToDate = async (
   };
   // An entry that is refused, skipped or unreadable counts as a difference.
   const existingContent = await treeContentOf(path, options).catch(() => undefined);
-  return existingContent !== undefined && isFullyRead && isSameContent(existingContent, content);
+  return isFullyRead ? existingContent : undefined;
 };
 
 /** Why the upload must not replace what is there. */
@@ -160,9 +162,10 @@ const ambiguityProblem = ({ name, destination }: Upload): string =>
 export const receiveUpload = async (upload: Upload, context: UploadContext): Promise<Transferred> => {
   const { channel, signal, directories, owner, uploaded, recordStagingPath } = context;
   const { destination, content } = upload;
+  const setsMode = upload.setsMode === true;
   const place = placeOf(upload, context);
   const path = place === 'inside' ? join(destination, upload.name) : destination;
-  const data = { path, bytes: content.bytes, sum: content.sum, accessChanges: 0 };
+  const data = { path, bytes: content.bytes, sum: content.sum };
   const locationProblemOf = locationCheckFor(directories);
   let parentDescriptor: number | undefined;
   let staging: Staging | undefined;
@@ -174,15 +177,26 @@ export const receiveUpload = async (upload: Upload, context: UploadContext): Pro
     const checkedParent = descriptorPath(parentDescriptor);
     const target = join(checkedParent, basename(path));
 
-    if (await isUpToDate(target, content, context, locationProblemOf)) {
+    const upToDate: Transferred = { outcome: 'unchanged', text: `${path} is up to date`, data };
+    const existing = await comparableContentAt(target, content, context, locationProblemOf);
+    if (
+      existing !== undefined &&
+      isSameContent(existing, setsMode ? content : { ...content, mode: existing.mode })
+    ) {
       await sendNote(channel, { kind: 'ready', isUnchanged: true });
-      return { outcome: 'unchanged', text: `${path} is up to date`, data };
+      return upToDate;
     }
-    if (place === 'ambiguous') throw new TransferError(`${path} ${ambiguityProblem(upload)}`);
-    // This comes first, so that the user is not advised to try --replace.
-    checkNoMounts(target, path);
-    const obstacle = obstacleAt(target, upload);
-    if (obstacle !== undefined) throw new TransferError(`${path} ${obstacle}`);
+    const refuseObstacles = (): void => {
+      if (place === 'ambiguous') throw new TransferError(`${path} ${ambiguityProblem(upload)}`);
+      // This comes first, so that the user is not advised to try --replace.
+      checkNoMounts(target, path);
+      const obstacle = obstacleAt(target, upload);
+      if (obstacle !== undefined) throw new TransferError(`${path} ${obstacle}`);
+    };
+    // A directory's checksum covers the source's modes. Only the received copy shows whether those are the sole difference.
+    const mayBeUpToDate = !setsMode && existing?.isDirectory === true && existing.bytes === content.bytes;
+    if (!mayBeUpToDate) refuseObstacles();
+    const accessOf = accessKeeper(target, path, { setsMode, owner });
 
     staging = new Staging(checkedParent);
     recordStagingPath(join(readlinkSync(checkedParent), staging.name));
@@ -192,22 +206,19 @@ export const receiveUpload = async (upload: Upload, context: UploadContext): Pro
     await sendNote(channel, { kind: 'ready' });
     await receiveTree(channel, staging.path, {
       modeMask: accompaniesShellCommand(context) ? 0o755 : 0o777,
-      owner,
+      accessOf,
       expected: content,
     });
     signal.throwIfAborted();
+    if (mayBeUpToDate) {
+      if (isSameContent(existing, await treeContentOf(staging.path, { signal }))) return upToDate;
+      refuseObstacles();
+    }
 
-    // Find the existing files whose owner or mode the upload changes, to report them.
-    const changes = accessChanges(target, staging.path, path);
     // Record the directory before it appears, so that `placeOf` recognises a repeated upload even after a crash.
     if (place === 'destination' && content.isDirectory === true) uploaded?.add(upload);
     await staging.commit(basename(path), upload.replace === true, path);
-    const remark = changes.count === 0 ? '' : `; changed the access to ${changes.text}`;
-    return {
-      outcome: 'changed',
-      text: `uploaded ${amountOfBytes(content.bytes)} to ${path}${remark}`,
-      data: { ...data, accessChanges: changes.count },
-    };
+    return { outcome: 'changed', text: `uploaded ${amountOfBytes(content.bytes)} to ${path}`, data };
   } catch (error) {
     throw fileProblem(`cannot write ${path}`, error);
   } finally {

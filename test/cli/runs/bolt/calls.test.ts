@@ -14,7 +14,7 @@ import {
   readTaskJson,
 } from '../../../../src/orchestration/plans/index.ts';
 import type { NodeRecord } from '../../../../src/orchestration/plans/index.ts';
-import { encryptCatalog } from '../../../../src/orchestration/work/index.ts';
+import { encryptCatalog } from '../../../support/catalog-encryption.ts';
 import { Node } from '../../../relay/support/orders.ts';
 import { Site } from '../../../relay/support/site.ts';
 import { runCommand } from '../../support/command.ts';

@@ -312,27 +312,6 @@ steps:
   expect(result).toMatchObject({ ok: true, warnings: message === undefined ? [] : [{ line: 6, message }] });
 });
 
-test('a default that names another parameter is warned of', () => {
-  const result = compiled({
-    release: `parameters: { version: { default: a }, path: { default: /opt/$version }, home: { default: $HOME } }
-steps: [{ name: a, command: rm -r $path, targets: web1 }]`,
-  });
-  const message =
-    'parameter path, default: $version is not expanded: parameters are substituted only in steps';
-  expect(result).toMatchObject({ ok: true, warnings: [{ message }] });
-});
-
-test('a parameter of the type Sensitive is warned of, because a plan keeps no secret', () => {
-  const result = compiled({
-    release: `parameters: { word: { type: "Sensitive[String]", default: a } }
-steps: [{ name: a, command: echo $word, targets: web1 }]`,
-  });
-  expect(result).toMatchObject({
-    ok: true,
-    warnings: [{ message: expect.stringContaining('unencrypted') }],
-  });
-});
-
 test('a reboot may take as long as its machine may be offline', () => {
   const backWithinMs = 2 * 3600 * 1000;
   const { steps } = planOfWork('reboot', { kind: 'reboot', backWithinMs }, ['web1'], {});

@@ -13,13 +13,18 @@ const directory = mkdtempSync(join(tmpdir(), 'futurestore-shell-'));
 writeFileSync(join(directory, 'a'), '');
 afterAll(() => rmSync(directory, { recursive: true }));
 
+/** As stored text, which hazards do not refuse, so that every line is built. */
 const compiled = (plans: Readonly<Record<string, object>>, value: string): CompiledPlan => {
   const parameters = { v: { type: 'String' } };
   const read = (name: string) => ({
     file: name,
     content: Buffer.from(JSON.stringify({ parameters, steps: [{ name: 'a', ...plans[name] }] })),
   });
-  return compilePlan({ read }, 'main', { parameters: { v: value }, nodes: nodesWithoutCluster });
+  return compilePlan({ read }, 'main', {
+    parameters: { v: value },
+    nodes: nodesWithoutCluster,
+    isStored: true,
+  });
 };
 
 const commandsIn = (result: CompiledPlan): readonly string[] =>
@@ -229,10 +234,9 @@ test('a value is data in a check too, and in a command that is handed to a sub-p
   ).toEqual(["curl 'a&b' | wc", "curl 'a&b' | wc\n"]);
 });
 
-test('a pattern in a value is not expanded, and a warning says so', () => {
+test('a pattern in a value is not expanded', () => {
   expect(compiled({ main: { command: 'rm -f /var/log/$v', targets: 'web1' } }, '*.gz')).toMatchObject({
     plan: { steps: [{ work: { command: "rm -f /var/log/'*.gz'" } }] },
-    warnings: [{ message: expect.stringContaining('does not expand') as string }],
   });
 });
 
