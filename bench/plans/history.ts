@@ -1,10 +1,8 @@
 /**
- * What a start pays to find half-way nodes, if the plan has the most runs that are kept and one of its nodes was never rolled. The history
- * has both the largest number of runs, and nearly the largest size.
+ * What the leader pays to find half-way nodes, if the store has the most runs that are kept. The history also has nearly the largest size.
+ * A leader reads each run at most once, so its first start costs more than the later ones.
  */
-import { spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
-import process from 'node:process';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { resolveOperation, type Client } from '../../src/client/index.ts';
 import { defaultRunLimits } from '../../src/orchestration/orchestrator/run-limits.ts';
 import {
@@ -12,14 +10,13 @@ import {
   expandedText,
   planResultKey,
   planRunKey,
+  startRunWrite,
   writePlanResult,
   writePlanRun,
   type PlanResult,
   type PlanRun,
 } from '../../src/orchestration/plans/index.ts';
-import type { RunningFuturestore } from '../systems/futurestore.ts';
-import { childrenMs } from '../workloads/command.ts';
-import { registerNodes } from './register-nodes.ts';
+import { processorSeconds } from '../machine.ts';
 
 const header = 'parameters: { nodes: { type: TargetSpec } }\nlockstep: true\nsteps:';
 const files: Readonly<Record<string, string>> = {
@@ -37,8 +34,11 @@ steps:
 const nodeCounts = { limited: 170, loop: 13 } as const;
 export type HistoryPlan = keyof typeof nodeCounts;
 
+/** Which runs have failed. The oldest is on a node of its own, so that no later run clears its mark. */
+export const historyFailures = ['none', 'the oldest', 'all'] as const;
+
 const runsPerWrite = 40;
-const newNode = 'new1.example.com';
+const settleMs = 3000;
 
 const compiledRun = (plan: HistoryPlan, nodes: readonly string[]): PlanRun => {
   const read = (name: string) => ({ file: name, content: Buffer.from(files[name] ?? '') });
@@ -55,52 +55,73 @@ const successOf = ({ plan }: PlanRun): PlanResult => ({
     outcome: 'changed',
     done: targets,
     leftOut: {},
-    ...(work.kind === 'for_each' && { halfDone: [] }),
+    ...(work.kind === 'for_each' && { halfDone: [], failed: [] }),
     ...(concurrency !== undefined && { failed: [] }),
   })),
 });
+
+/** Its last node has failed. */
+const failureOf = (run: PlanRun): PlanResult => ({
+  outcome: 'failed',
+  cause: 'it broke',
+  steps: successOf(run).steps.map((step) => {
+    const failed = step.done.slice(-1);
+    if (step.failed === undefined) return step;
+    const leftOut = Object.fromEntries(failed.map((node) => [node, { outcome: 'failed' } as const]));
+    return { ...step, outcome: 'failed', done: step.done.slice(0, -1), failed, leftOut };
+  }),
+});
+
+interface StartCost {
+  /** From the write of the run to its first order. */
+  readonly elapsedMs: number;
+  readonly serverMs: number;
+}
 
 export interface HistoryCost {
   readonly runs: number;
   /** Before compression. */
   readonly bytes: number;
-  /** For each command: the CPU time of `plan run --no-wait`, without and with the new node. */
-  readonly starts: readonly { readonly usualMs: number; readonly withNewNodeMs: number }[];
+  readonly first: StartCost;
+  readonly later: StartCost;
 }
 
 export const measureHistory = async (
-  { cluster, profile }: RunningFuturestore,
   client: Client,
+  pids: readonly number[],
   plan: HistoryPlan,
-  commands: readonly string[],
+  failures: (typeof historyFailures)[number],
 ): Promise<HistoryCost> => {
+  const recordsOf = (nodes: readonly string[], hasFailed: boolean): readonly [Uint8Array, Uint8Array] => {
+    const run = compiledRun(plan, nodes);
+    return [writePlanRun(run), writePlanResult(hasFailed ? failureOf(run) : successOf(run))];
+  };
   const nodes = Array.from({ length: nodeCounts[plan] }, (_, index) => `web${index}.example.com`);
-  await registerNodes(client, [...nodes, newNode]);
-  for (const [name, text] of Object.entries(files)) writeFileSync(cluster.path(`${name}.yaml`), text);
-  const run = compiledRun(plan, nodes);
-  const [stored, result] = [writePlanRun(run), writePlanResult(successOf(run))];
+  const usual = recordsOf(nodes, failures === 'all');
+  const oldest = recordsOf(['web-gone'], failures !== 'none');
   const runs = defaultRunLimits.finishedRunsMax;
-  const writes = Array.from({ length: runs }).flatMap((_, count) => [
-    resolveOperation(planRunKey(plan, `r${count}`), stored, {}),
-    resolveOperation(planResultKey(plan, `r${count}`), result, {}),
-  ]);
+  const writes = Array.from({ length: runs }).flatMap((_, count) => {
+    const [stored, result] = count === 0 ? oldest : usual;
+    return [
+      resolveOperation(planRunKey(plan, `r${count}`), stored, {}),
+      resolveOperation(planResultKey(plan, `r${count}`), result, {}),
+    ];
+  });
   while (writes.length > 0) await client.batch(writes.splice(0, 2 * runsPerWrite), { timeoutMs: 600_000 });
 
-  const start = (command: string, selector: string): number => {
-    const args = ['plan', 'run', cluster.path(`${plan}.yaml`), `nodes=${selector}`, '--no-wait'];
-    const beforeMs = childrenMs();
-    const { status, stderr } = spawnSync(process.execPath, [command, ...args, '--profile', profile], {
-      encoding: 'utf8',
-    });
-    if (status !== 0) throw new Error(`the start has failed: ${stderr}`);
-    return childrenMs() - beforeMs;
+  const start = async (id: string): Promise<StartCost> => {
+    const write = startRunWrite(compiledRun(plan, [`web-${id}`]), { id, atMs: 0 });
+    const [startMs, secondsBefore] = [performance.now(), processorSeconds(pids)];
+    await client.batch([write]);
+    await client.awaitMany(`nodes/web-${id}/orders/${id}/*`, { atLeast: 1, timeoutMs: 600_000 });
+    return {
+      elapsedMs: performance.now() - startMs,
+      serverMs: (processorSeconds(pids) - secondsBefore) * 1000,
+    };
   };
-  const starts = commands.map((command) => ({
-    usualMs: start(command, 'web*'),
-    withNewNodeMs: start(command, '*'),
-  }));
-  let kept = 0;
-  for await (const { state } of client.listAll(planResultKey(plan, '*'))) if (state === 'resolved') kept += 1;
-  const bytes = [stored, result].reduce((sum, value) => sum + value.length + expandedText(value).length, 0);
-  return { runs: kept, bytes: bytes * kept, starts };
+  // The orchestrator starts with the first run, and must have settled.
+  await sleep(settleMs);
+  const [first, later] = [await start('first'), await start('later')];
+  const bytes = usual.reduce((sum, value) => sum + value.length + expandedText(value).length, 0);
+  return { runs, bytes: bytes * runs, first, later };
 };

@@ -8,9 +8,8 @@
  * and `--runs N` replaces the 300.
  *
  * `--for-each` measures something else instead: the cost of an order in a loop over 100 nodes, and over 1,000. So does
- * `--history [BUILD…]`: what a start pays to find half-way nodes, with the command of this build and of other built copies.
+ * `--history`: what the leader pays to find half-way nodes.
  */
-import { resolve } from 'node:path';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -28,7 +27,7 @@ import { processorSeconds } from '../machine.ts';
 import { p99Text, percentile } from '../statistics.ts';
 import { another, type RunningFuturestore } from '../systems/futurestore.ts';
 import { FinishedRuns } from './finished-runs.ts';
-import { measureHistory, type HistoryPlan } from './history.ts';
+import { historyFailures, measureHistory, type HistoryPlan } from './history.ts';
 import { measureLoop } from './loops.ts';
 import { measureOtherWrites } from './other-writes.ts';
 import { measureOutputs } from './outputs.ts';
@@ -149,17 +148,16 @@ const printLoops = async ({ pids }: RunningFuturestore, client: Client): Promise
 };
 
 const printHistory = async (
-  cluster: RunningFuturestore,
+  { pids }: RunningFuturestore,
   client: Client,
   plan: HistoryPlan,
-  builds: readonly string[],
+  failures: (typeof historyFailures)[number],
 ): Promise<void> => {
-  const commands = builds.map((build) => resolve(build, 'dist/cli/futurestore.js'));
-  const { runs, bytes, starts } = await measureHistory(cluster, client, plan, commands);
-  print(`${plan}: ${runs} finished runs`, `${(bytes / 2 ** 20).toFixed(0)} MiB`);
-  for (const [index, { usualMs, withNewNodeMs }] of starts.entries()) {
-    print(`processor time of a start, in ${builds[index]}`, `${usualMs} ms`);
-    print('with a node that was never rolled', `${withNewNodeMs} ms`);
+  const { runs, bytes, ...starts } = await measureHistory(client, pids, plan, failures);
+  print(`${plan}: ${runs} finished runs, failed: ${failures}`, `${(bytes / 2 ** 20).toFixed(0)} MiB`);
+  for (const [name, { elapsedMs, serverMs }] of Object.entries(starts)) {
+    print(`a ${name} start until its first order`, `${elapsedMs.toFixed(0)} ms`);
+    print('processor time of the server', `${serverMs.toFixed(0)} ms`);
   }
 };
 
@@ -177,8 +175,7 @@ const withCluster = async (
   }
 };
 
-const { values: flags, positionals } = parseArgs({
-  allowPositionals: true,
+const { values: flags } = parseArgs({
   options: {
     'other-writes': { type: 'boolean', default: false },
     'finished-runs': { type: 'boolean', default: false },
@@ -193,7 +190,8 @@ if (!/^[1-9]\d*$/.test(flags.runs))
 console.log(' '.repeat(60) + 'goal'.padStart(16));
 if (flags.history)
   for (const plan of ['limited', 'loop'] as const)
-    await withCluster((cluster, client) => printHistory(cluster, client, plan, ['.', ...positionals]), 1);
+    for (const failures of historyFailures)
+      await withCluster((cluster, client) => printHistory(cluster, client, plan, failures), 1);
 else if (flags['for-each']) await withCluster(printLoops);
 else if (!flags['finished-runs'])
   await withCluster(async (cluster, client) => {

@@ -197,9 +197,9 @@ export class Orchestration {
   /** The nodes and steps that `startPublished` would use now. Starts nothing. */
   previewPublished(
     plan: string,
-    { parameters, noop }: Pick<RequestOptions, 'parameters' | 'noop'> = {},
+    { parameters }: Pick<RequestOptions, 'parameters' | 'noop'> = {},
   ): Promise<RunPreview> {
-    return previewPublished(this.#context, { plan, parameters, noop });
+    return previewPublished(this.#context, { plan, parameters });
   }
 
   /** Asks the servers to run a published plan. Resolves when they have stored the run. */

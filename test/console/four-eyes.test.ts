@@ -132,12 +132,7 @@ test("a colleague's retry with the same idempotency key finds the first run", as
   const { run } = await start('bea-codes');
   const { warnings, ...retried } = await start('cyborg');
   expect(retried).toEqual({ plan: 'deploy', run });
-  // Other tests leave unfinished runs, which a start names.
-  const isAboutOtherRun = (text: string): boolean =>
-    /^run \S+ of this plan has not finished on web1/.test(text) && !text.includes(String(run));
-  expect((warnings as string[]).filter((text) => !isAboutOtherRun(text))).toEqual([
-    expect.stringContaining(`has already started run ${run}`),
-  ]);
+  expect(warnings).toEqual([expect.stringContaining(`has already started run ${run}`)]);
 });
 
 test('only the requests of a rule with actors have countsActor, and its jobs cannot omit it', async () => {

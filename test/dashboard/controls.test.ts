@@ -9,7 +9,7 @@ import { questionKey } from '../../src/protocol/keys/index.ts';
 import { FakeCluster, nodeRecordOf } from '../cli/runs/support.ts';
 import { approvalOf, planOf, runOf, stepOf } from '../orchestration/plans/engine/support/plans.ts';
 import { FakeFacts, nowMs } from './support/fake-facts.ts';
-import { approvalsView, pendingApproval } from '../../src/dashboard/server/views/approvals.ts';
+import { approvalsView } from '../../src/dashboard/server/views/approvals.ts';
 
 const targets = Array.from({ length: 300 }, (_, at) => `web${at}`);
 const rule = { users: [], roles: ['dba'], count: 2, requesterMayAnswer: false };
@@ -116,18 +116,4 @@ test('a decided step names the people whose answers counted', () => {
   expect(
     asking({ approvedBy: ['sso:bob'], refusal: { by: 'sso:dan', reason: '' } }).state.answers.get('gate'),
   ).toMatchObject({ who: 'dan', isApproved: false });
-});
-
-test('the dialog names a newer run of the plan on the same nodes', () => {
-  const { state, picture } = asking({});
-  const newer = (id: string, name: string) => ({
-    ...state,
-    facts: { ...state.facts, id, plan: name, startedAtMs: state.facts.startedAtMs + 1 },
-  });
-  const offers = offersFor({ name: '', principal: 'sso:carol', revoked: new Set(), may: () => true });
-  const plans = { ...picture, runs: [newer('r3', 'other'), newer('r2', 'release'), state] };
-  const [approve] = offers.forApproval(state, pendingApproval({ plans, offers }, state, 'gate'));
-  expect(approve?.review?.warnings).toEqual([
-    'this run may undo the work of a newer run on the same nodes: r2 (in progress)',
-  ]);
 });

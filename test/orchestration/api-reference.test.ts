@@ -486,16 +486,9 @@ const methods: Readonly<Record<keyof Orchestration, MethodCases>> = {
           steps: [{ work: containing('given') }],
         },
       ],
-      'noop: omits the warnings about other runs': [
-        async () => {
-          const name = await published(`${gate}, ${echo}`);
-          await api.startPublished(name);
-          const notices: string[] = [];
-          const watched = apiOf(operator.client, { onNotice: ({ text }) => notices.push(text) });
-          for (const noop of [true, false]) await watched.previewPublished(name, { noop });
-          return notices;
-        },
-        [containing('has not finished on web1')],
+      'noop: changes nothing': [
+        async () => api.previewPublished(await published(), { noop: true }),
+        { nodes: ['web1'], stepCount: 1 },
       ],
     },
     errors: requestErrors('previewPublished'),
@@ -1028,36 +1021,27 @@ describe.each(table)('%s', (_name, { call, results, errors = {} }) => {
   });
 });
 
-describe('continuing an older run', () => {
-  const warningsOf = async (
-    call: (orchestration: Orchestration) => Promise<unknown>,
-  ): Promise<readonly string[]> => {
-    const texts: string[] = [];
-    await call(apiOf(operator.client, { onNotice: ({ text }) => void texts.push(text) }));
-    return texts;
-  };
-
-  test.each([
-    ['approve', 'an approval with a rule', askingByRule],
-    ['approve', 'a plain approval', () => asking(`${gate}, ${echo}`)],
-    ['resume', 'a failure', () => ran(failing)],
-  ] as const)('%s names the newer run after %s', async (method, _, start) => {
-    const older = await start();
-    const newer = await finished(api.start(plan(echo, older.plan)));
-    expect(await warningsOf((one) => one[method](older))).toEqual([containing(`${newer.run} (ok)`)]);
-  });
-
-  test('the question names only runs that worked on its nodes, also after it was resumed', async () => {
-    const older = await askingByRule();
-    await cancelled(api.start(older.plan));
-    await finished(api.start(plan(echo, older.plan), { noop: true }));
-    await api.start(plan(echoOn(await node()), older.plan));
-    expect((await api.questions(older))[0]).not.toHaveProperty('warning');
-    const newer = await finished(api.start(plan(echo, older.plan)));
-    const resumed = await api.resume(await cancelled(older));
-    await expect
-      .poll(() => api.questions(resumed))
-      .toMatchObject([{ warning: containing(`: ${newer.run} (ok)`) }]);
+test.each([
+  [
+    'approve',
+    async () => {
+      const older = await asking(`${gate}, ${echo}`);
+      return [older, () => api.approve(older).then(() => older)] as const;
+    },
+  ],
+  [
+    'resume',
+    async () => {
+      const older = await ran(failing);
+      return [older, () => api.resume(older)] as const;
+    },
+  ],
+] as const)('after %s, an older run stops for the work of a newer one', async (_, begin) => {
+  const [older, proceed] = await begin();
+  const newer = await finished(api.start(plan(echo, older.plan)));
+  expect(await api.status(await finished(proceed()))).toMatchObject({
+    outcome: 'failed',
+    cause: containing(`the newer run ${newer.run} has already worked on web1`),
   });
 });
 

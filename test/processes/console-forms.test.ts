@@ -145,28 +145,18 @@ describe.skipIf(chromiumFile === undefined)('the forms', () => {
     expect(await runsOf('grown')).toEqual([]);
   });
 
-  test('warn of a half-way node before the start, and show a queued run as waiting', async () => {
+  test('start a run that waits for another plan, and links to it', async () => {
     const record = { version: '1', takes: ['apply'], variables: {}, start: '1' };
     await rig.admin.resolve('nodes/silent1/relay', { json: record });
-    const db2 = await rig.node('db2');
-    db2.fails = 'disk full';
-    await openForm(
-      'drained',
-      'lockstep: true\nsteps: [{ name: db, targets: [db2, silent1], apply: shop, concurrency: 1 }]',
-    );
-    const failed = await startPublished(rig.adminContext(), { plan: 'drained' });
-    await expect.poll(() => runsOf('drained')).toMatchObject([{ outcome: 'failed' }]);
-    db2.fails = undefined;
+    const text = 'lockstep: true\nsteps: [{ name: db, targets: silent1, apply: shop, concurrency: 1 }]';
+    await rig.publish('ahead', text);
+    const first = await startPublished(rig.adminContext(), { plan: 'ahead' });
+    await openForm('behind', text);
     await press('Start');
-    await shows(`run ${failed.run} of this plan has left db2 half-way`);
-    expect(await runsOf('drained')).toHaveLength(1);
-    await press('Start');
-    await page.waitForURL(/#\/plans\/drained\//);
-    const [first] = await runsOf('drained');
-    const second = await startPublished(rig.adminContext(), { plan: 'drained' });
-    await page.goto(`${rig.url}/#/plans/drained/${second.run}`);
+    await page.waitForURL(/#\/plans\/behind\//);
     await shows('Waits for');
-    await page.getByRole('link', { name: first?.run ?? '', exact: true }).waitFor();
+    await page.getByRole('link', { name: first.run, exact: true }).click();
+    await page.waitForURL(/#\/plans\/ahead\//);
   });
 
   test('keep entries after Back, and name those that a new login has discarded, without storing them', async () => {

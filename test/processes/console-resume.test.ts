@@ -42,7 +42,6 @@ describe.skipIf(chromiumFile === undefined)('a failed deployment', () => {
     web2.fails = undefined;
     return run;
   };
-  const runCount = async (): Promise<number> => (await listPlanRuns(rig.adminContext())).length;
   const press = (page: Page, name: string): Promise<void> =>
     page.getByRole('button', { name, exact: true }).click();
   const openDialog = async (run: string): Promise<Page> => {
@@ -62,14 +61,10 @@ describe.skipIf(chromiumFile === undefined)('a failed deployment', () => {
     await expect.poll(async () => (await listPlanRuns(rig.adminContext()))[0]?.outcome).toBe('ok');
   };
 
-  test('shows the newer run, and only the remaining work with its conditions, before it is resumed', async () => {
+  test('shows only the remaining work with its conditions, before it is resumed', async () => {
     const old = await deployed(1, 'it broke');
-    const newer = await deployed(2);
     const page = await openDialog(old);
     const dialog = page.getByRole('dialog');
-    expect(await dialog.innerText()).toContain(
-      `may undo the work of a newer run on the same nodes: ${newer}`,
-    );
     expect(await dialog.locator('.work li').allInnerTexts()).toEqual([
       expect.stringMatching(/^second, web2: apply shop/),
       'report, web1 (if second is changed): apply report',
@@ -78,39 +73,19 @@ describe.skipIf(chromiumFile === undefined)('a failed deployment', () => {
     await confirmAndFinish(page, old);
   });
 
-  test('is not resumed before the user has seen a warning that arose while the dialog was open', async () => {
-    const old = await deployed(3, 'it broke');
-    const page = await openDialog(old);
-    const dialog = page.getByRole('dialog');
-    expect(await dialog.innerText()).not.toContain('Warning');
-    const newer = await deployed(4);
-    const before = await runCount();
-    await press(page, 'Resume');
-    await expect.poll(() => dialog.innerText()).toContain('Nothing was started');
-    expect(await dialog.innerText()).toContain(newer);
-    expect(await runCount()).toBe(before);
-    await confirmAndFinish(page, old);
-    expect(await runCount()).toBe(before + 1);
-  });
-
-  test('is resumed over the API with the warning in the response, also after several attempts', async () => {
+  test('that is resumed over the API stops for a newer run, also after several attempts', async () => {
     const api = await Api.of(rig.visitor());
     const dora = await rig.login('dora', ['developers', 'staff']);
     let run = await deployed(5, 'it broke');
     const newer = await deployed(6);
-    web2.fails = 'it broke again';
     for (let attempt = 0; attempt < 3; attempt += 1) {
       const { json } = await api.call(dora, `POST /runs/${run}/resume`, {});
-      expect(json.warnings).toContain(
-        `this run may undo the work of a newer run on the same nodes: ${newer} (ok)`,
-      );
       await rig.admin.await(planResultKey('deploy', json.run));
-      expect((await api.call(dora, `GET /runs/${json.run}`)).json).toMatchObject({ resumes: run });
+      expect((await api.call(dora, `GET /runs/${json.run}`)).json).toMatchObject({
+        resumes: run,
+        cause: expect.stringContaining(`the newer run ${newer} has already worked on web2`),
+      });
       ({ run } = json);
     }
-    const action = { name: 'resume', plan: 'deploy', run };
-    await expect
-      .poll(async () => (await api.call(dora, 'POST /actions', { action })).json.warnings)
-      .toContainEqual(expect.stringContaining(newer));
   });
 });

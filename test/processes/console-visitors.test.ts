@@ -126,7 +126,7 @@ describe.skipIf(chromiumFile === undefined)('the console', () => {
     };
     await expect.poll(() => tabsOf(rose)).toEqual(['Home', 'Approvals 2', 'Plans']);
     await rose.goto(`${rig.url}/#/approvals`);
-    await shows(rose, 'may undo');
+    await shows(rose, 'rollout');
     // A notification links to the run's page.
     for (const [address, text] of [
       ['', 'Recent runs'],
@@ -140,7 +140,7 @@ describe.skipIf(chromiumFile === undefined)('the console', () => {
     await press(rose, 'Approve…');
     await shows(rose, 'Show 16 more parameters, full texts, all steps');
     const dialog = rose.getByRole('dialog');
-    expect(await dialog.innerText()).toMatch(/admin requests rollout.*may undo the work.*300 nodes/s);
+    expect(await dialog.innerText()).toMatch(/admin requests rollout.*300 nodes/s);
     await expectInView('Approve');
     expect(
       await rose.evaluate(

@@ -105,8 +105,7 @@ test('a developer deploys as the guide says, and can do nothing else', async () 
   const started = await run(`plan start deploy --params @values.json --no-wait ${asDana}`.split(' '), {
     cwd: home,
   });
-  // The resumed run still waits for its approval.
-  expect(started).toMatchObject({ code: 0, stderr: expect.stringContaining('has not finished on web1') });
+  expect(started).toMatchObject({ code: 0, stderr: '' });
   const requested = started.stdout.trim();
   await asked();
   expect(await typed(`plan approve ${requested}`, 2)).toContain('deploying 2.7 to test');

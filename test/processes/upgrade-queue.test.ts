@@ -29,6 +29,10 @@ const plans = {
     work('clear', 'lb', ', always: true'),
   ),
   fleet: planOf(work('update', 'web*', ', concurrency: 1, begin_within: 1s')),
+  single: planOf(work('fetch', 'lb'), work('install', 'lb')),
+  once: planOf(work('update', 'web*')),
+  rotate: planOf(loop),
+  side: planOf(loop.replace('web*', 'db*')),
   pair: planOf(work('backup', 'web1'), work('master', 'web2')),
   one: `parameters: { node: { type: String } }\n${planOf(work('drain', '$node'), work('enable', '$node'))}`,
 };
@@ -77,7 +81,7 @@ class Site {
       variables: {},
       start: '1',
     });
-    for (const node of ['lb', 'web1', 'web2']) await admin.resolve(nodeRecordKey(node), record);
+    for (const node of ['lb', 'web1', 'web2', 'db1', 'db2']) await admin.resolve(nodeRecordKey(node), record);
     return new Site(servers, admin, program);
   }
 
@@ -153,8 +157,8 @@ const rollout = [...pass('web1'), ...pass('web2')];
 // Promise: mixed-versions
 test('queued runs keep their order, and stopped ones clean up and are resumed', async ({ skip }) => {
   const site = await Site.begin(oldCommand(skip));
-  const [going, waiting] = [await site.start('roll'), await site.start('roll')];
-  await site.answer(going, pass('web1'));
+  const [going, waiting] = [await site.start('side'), await site.start('side')];
+  await site.answer(going, pass('db1'));
   await site.hasPlace(waiting, going.id);
 
   const [failed, stopping, aside] = [
@@ -173,18 +177,15 @@ test('queued runs keep their order, and stopped ones clean up and are resumed', 
   await site.hasPlace(stopping, 'stoppedFor');
 
   await site.switchTo(command);
-  const newer = await site.start('roll');
+  const newer = await site.start('side');
   await site.hasPlace(newer, waiting.id);
   expect(await site.orderCount(waiting)).toBe(0);
-  await site.answer(going, pass('web2'));
-  for (const one of [waiting, newer]) await site.answer(one, rollout);
+  await site.answer(going, pass('db2'));
+  for (const one of [waiting, newer]) await site.answer(one, [...pass('db1'), ...pass('db2')]);
   for (const one of [going, waiting, newer]) expect(await site.end(one)).toBe('ok');
 
-  await site.approve(aside);
-  for (const one of [stopping, aside]) {
-    await site.answer(one, ['lb clear']);
-    expect(await site.end(one)).toContain(`run ${failed.id} has left web1 half-way`);
-  }
+  await site.answer(stopping, ['lb clear']);
+  expect(await site.end(stopping)).toContain(`run ${failed.id} has left web1 half-way`);
   for (const [one, orders] of [
     [failed, rollout.slice(1)],
     [stopping, rollout],
@@ -195,6 +196,9 @@ test('queued runs keep their order, and stopped ones clean up and are resumed', 
     expect(await site.end(resumed)).toBe('ok');
     expect(await site.orderCount(resumed)).toBe(orders.length + 1);
   }
+  await site.approve(aside);
+  await site.answer(aside, [...rollout, 'lb clear']);
+  expect(await site.end(aside)).toBe('ok');
 });
 
 // Promise: mixed-versions
@@ -225,9 +229,24 @@ test(
     await site.switchTo(command);
     const [first, second] = [await site.start('pair'), await site.start('pair')];
     await site.hasPlace(second, first.id);
+    const [fetching, next] = [await site.start('single'), await site.start('single')];
+    await site.hasPlace(next, fetching.id);
     const asking = await site.start('asking');
     await site.answer(asking, ['lb mute']);
+    await site.hasPlace(asking, 'aside');
+    const failed = await site.start('roll');
+    await site.answer(failed, pass('web1'));
+    await site.answer(failed, ['web2 web.drain@web2'], 'failed');
+    const reordered = await site.start('roll');
+    await site.answer(reordered, ['web2 web.drain@web2']);
+    const otherPlan = await site.start('rotate');
+    await site.hasPlace(otherPlan, reordered.id);
     await site.switchTo(last.command);
+    for (const one of [fetching, next]) await site.answer(one, ['lb fetch', 'lb install']);
+    expect(await site.orderCount(reordered)).toBe(2);
+    await site.answer(reordered, ['web2 web.enable@web2', ...pass('web1')]);
+    await site.answer(otherPlan, rollout);
+    for (const one of [fetching, next, reordered, otherPlan]) expect(await site.end(one)).toBe('ok');
     for (const one of [first, second]) {
       await site.answer(one, ['web1 backup', 'web2 master']);
       expect(await site.end(one)).toBe('ok');
@@ -235,5 +254,31 @@ test(
     await site.approve(asking);
     await site.answer(asking, [...rollout, 'lb clear']);
     expect(await site.end(asking)).toBe('ok');
+  },
+);
+
+// Promise: mixed-versions
+test(
+  "the last release's queued runs continue, and its half-way nodes are known",
+  { timeout: 1_200_000 },
+  async ({ skip }) => {
+    const found = await buildOf(previousRelease);
+    const last = typeof found === 'string' ? skip(found) : found;
+    onTestFinished(() => last.close());
+    const site = await Site.begin(last.command);
+    const [first, second] = [await site.start('once'), await site.start('once')];
+    await site.hasPlace(second, first.id);
+    const [failing, waiting] = [await site.start('roll'), await site.start('roll')];
+    await site.answer(failing, pass('web1'));
+    await site.hasPlace(waiting, failing.id);
+    await site.switchTo(command);
+    await site.answer(second, ['web1 update', 'web2 update']);
+    expect(await site.end(second)).toBe('ok');
+    await site.answer(failing, ['web2 web.drain@web2'], 'failed');
+    // That release has not recorded whether the loop lists an order.
+    expect(await site.end(waiting)).toContain(`run ${failing.id} has left web2 half-way`);
+    const newer = await site.start('roll');
+    await site.answer(newer, [...pass('web2'), ...pass('web1')]);
+    expect(await site.end(newer)).toBe('ok');
   },
 );

@@ -8,6 +8,7 @@ export const productMessages = {
   memberLostData: { text: 'has come back with', directory: 'store/server/members' },
   approvalRefused: { text: 'refused by', directory: 'orchestration/plans/engine' },
   missedOrder: { text: 'the node did not start within', directory: 'orchestration/plans/engine' },
+  newerRun: { text: 'has already worked on', directory: 'orchestration/plans/engine' },
   planTimedOut: { text: 'the plan did not finish within', directory: 'orchestration/plans/engine' },
 } as const;
 

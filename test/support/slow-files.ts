@@ -27,7 +27,7 @@ export const slowFiles: readonly string[] = [
   'orchestration/operations/publish-directory',
   'orchestration/orchestrator/{approvals,gone-nodes,orchestrator,plan-holds,plan-rights,plan-runs}',
   'orchestration/orchestrator/{plan-turns,plans,published-plans,rerun-waits,schedules,second-runs,turns}',
-  'orchestration/orchestrator/{queue-rivals,queue-stops,queue-warnings}',
+  'orchestration/orchestrator/{half-way-first,newer-runs,queue-rivals,queue-stops}',
   'orchestration/plans/check/{agreement,failure-effects,rare-failures,soundness}',
   'orchestration/plans/drawing/plan-net',
   'orchestration/plans/engine/{rolling,runs}',

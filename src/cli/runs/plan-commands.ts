@@ -163,7 +163,7 @@ const runStartingCommand = (parent: Command, name: string): Command =>
   clientCommand(parent, name, 'request')
     .addOption(showSensitiveOption())
     .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
-    .option('--beside', 'do not queue behind other runs of the plan on the same nodes')
+    .option('--beside', 'ignore other runs on the same nodes, and nodes that they left half-way')
     .option('--no-wait', 'start the run, print its id and exit');
 
 export const addPlanCommands = (program: Command, environment: CommandEnvironment): void => {

@@ -94,7 +94,8 @@ const headlineOf = (
   const waitLine = isRerunWait(run.plan) ? rerunWaitResultLine(result, heading, duration) : undefined;
   if (waitLine !== undefined) return waitLine;
   const headline = `${heading} ${outcomeText[outcome]} after ${duration}`;
-  const isCauseShownWithSteps = outcome === 'failed' && run.plan.steps.length > 0;
+  const isCauseShownWithSteps =
+    outcome === 'failed' && run.plan.steps.length > 0 && result.hasAdvice !== true;
   if (cause === undefined || outcome === 'ok' || isCauseShownWithSteps) return headline;
   return `${headline}: ${escapeForTerminal(cause)}`;
 };
@@ -150,7 +151,7 @@ const writeFinishedRun = (
   }
   writeNoopReport(output, view, run);
   // Signed work cannot be resumed, because a signature is valid for only one order per node.
-  if (result.outcome !== 'ok' && !run.plan.steps.some(isSigned))
+  if (result.outcome !== 'ok' && result.newerRun === undefined && !run.plan.steps.some(isSigned))
     output.write(`\nTo resume: futurestore plan resume ${escapeForTerminal(commandLineReference)}\n`);
 };
 

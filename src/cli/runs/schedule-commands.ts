@@ -330,7 +330,7 @@ export const addScheduleCommands = (program: Command, environment: CommandEnviro
     .option('--zone <zone>', "the time zone, such as Europe/Berlin (default: this machine's)")
     .option('--window <duration>', 'start no more nodes this long after the scheduled time, such as 2h')
     .option('--noop', 'only report what would change')
-    .option('--beside', 'do not queue behind other runs of the plan on the same nodes')
+    .option('--beside', 'ignore other runs on the same nodes, and nodes that they left half-way')
     .option('--published', 'start the published plan of this name, instead of storing a copy of a file')
     .option('--replace', 'replace an existing schedule with this name')
     .action((name: string, planFile: string, parameterArgs: string[], options: AddOptions) =>

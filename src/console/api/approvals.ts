@@ -36,7 +36,6 @@ export const approvalEndpoints: readonly Endpoint[] = [
             triggeredBy: optionalText,
             // Phrases that describe the conditions and limits of the run or, below, of a step.
             terms: texts,
-            warning: optionalText,
             steps: v.array(
               v.object({ name: text, targets: texts, work: text, terms: texts, ifFails: optionalText }),
             ),

@@ -121,7 +121,7 @@ export const planEndpoints: readonly Endpoint[] = [
       body: {
         parameters,
         publishedAt,
-        noop: v.optional(described(v.boolean(), 'A dry run gets no warnings about other runs.')),
+        noop: v.optional(described(v.boolean(), 'As for a start. The preview is the same.')),
       },
       returns: v.object({
         version: v.number(),
@@ -135,7 +135,7 @@ export const planEndpoints: readonly Endpoint[] = [
     ({ person, params: { plan }, body }) =>
       previewPublished(
         person.context,
-        { plan, parameters: parametersIn(body.parameters), noop: body.noop },
+        { plan, parameters: parametersIn(body.parameters) },
         shownPublication(body.publishedAt),
       ),
   ),

@@ -34,7 +34,7 @@ import { page, pageSchema, pageQuery } from './paging.ts';
 const status = described(text, 'running, ok, failed, timed_out or cancelled.');
 
 const waitsForRun = v.optional(
-  described(text, 'The run of the same plan that this one is queued behind. Its status is then running.'),
+  described(text, 'The run that this one is queued behind. Its status is then running.'),
 );
 
 export const runSchema = v.object({
@@ -57,7 +57,7 @@ export const runSchema = v.object({
       ),
       iteration,
       asks: v.optional(described(text, 'The question, while the step waits for approval.')),
-      waitsForRun: v.optional(described(text, 'The run of the same plan that keeps the step from starting.')),
+      waitsForRun: v.optional(described(text, 'The run that keeps the step from starting.')),
       targets: v.array(
         v.object({
           node: text,

@@ -168,6 +168,8 @@ export interface PlanRunView {
   readonly resumes?: string;
   /** The run that this one is queued behind. */
   readonly waitsForRun?: string;
+  /** Absent if the viewer may not read that run. */
+  readonly awaitedPlan?: string;
   readonly steps: readonly StepRow[];
   /** The targets of the step that the viewer has expanded. */
   readonly targets?: Rows<TargetRow>;

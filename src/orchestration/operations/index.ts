@@ -73,7 +73,6 @@ export { answerStep } from './runs/approve.ts';
 export { cancelOrders, cancelRun, nodesToCancel } from './runs/cancel.ts';
 export type { CancelledRun } from './runs/cancel.ts';
 export { stepSummary, type StepSummary } from './plans/step-summary.ts';
-export { newerRunsWarning } from './runs/newer-runs.ts';
 export { findRun, listRuns, runWithId } from './runs/find-run.ts';
 export { runToAnswer, runToCancel, runToResume } from './runs/run-to-change.ts';
 export { FollowedRun } from './runs/followed-run.ts';

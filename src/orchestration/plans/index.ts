@@ -53,9 +53,8 @@ export {
   isAtWork,
   isEnding,
   isQueued,
-  nodesOfRun,
+  mayHaveRivals,
   repairsFor,
-  wouldQueueBehind,
 } from './engine/queue.ts';
 export {
   awaitedRunIn,
@@ -64,8 +63,11 @@ export {
   placeWrite,
   readPlace,
 } from './engine/queue-place.ts';
-export { LastRuns, recentRunCount, type LeftHalfWay } from './engine/last-runs.ts';
-export { mayInheritHalfWayNodes } from './records/rolled-nodes.ts';
+export { takingFirst } from './engine/half-way-first.ts';
+export { HalfWayMarks } from './engine/half-way-marks.ts';
+export { overtakenNodes } from './engine/newer-work.ts';
+export { runStateAt } from './engine/run-state.ts';
+export type { LeftHalfWay } from './plan.ts';
 export { rolloutOfOrder, rolloutsOf } from './engine/rollouts.ts';
 export { halfWayWarnings, omittedAfterRestore, resumeWarnings } from './engine/resume-assumptions.ts';
 export { withLoopsFolded, withoutIdleIterations } from './runs/loop-view.ts';
@@ -84,7 +86,12 @@ export { concurrencyOf, dependenciesOf, isBlockedByWindow } from './engine/rules
 export { attemptOrderKey } from './engine/target-state.ts';
 export { planView } from './engine/view.ts';
 export { workLeftOf, type WorkLeft } from './engine/work-left.ts';
-export { causeSentence as outcomeText, stoppedForHalfWayNodes, waitsForRerunsJob } from './engine/words.ts';
+export {
+  causeSentence as outcomeText,
+  stoppedForHalfWayNodes,
+  stoppedForNewerRun,
+  waitsForRerunsJob,
+} from './engine/words.ts';
 export { factLengthMax, isFactPublishable, publishedFacts, structuredFactLengthMax } from './nodes/facts.ts';
 export {
   allTasks,

@@ -129,6 +129,8 @@ export interface Step {
    * this step, unless all its nodes are left out. Set only below a step that tolerates failures, because such a run needs an envelope.
    */
   readonly leavesOutFailed?: boolean;
+  /** In a loop or a limited step: the plan lists the nodes in an order, so a half-way node cannot be taken first. */
+  readonly listsOrder?: true;
   /** A cleanup: it starts when all steps that it depends on have ended, and neither the plan's timeout nor the window stops it. */
   readonly always?: boolean;
   /** A resumed run repeats the step even where it succeeded, because it checks something that may have changed. */
@@ -181,7 +183,7 @@ export interface PlanRun {
   readonly noop: boolean;
   /** The steps that the operator asked to skip. */
   readonly skip: readonly string[];
-  /** The run neither waits for other runs of its plan, nor holds them up. */
+  /** The run stays outside the queue (`engine/queue.ts`). */
   readonly beside?: true;
   readonly resumes?: Resumes;
   /**
@@ -222,7 +224,21 @@ export interface PlanResult {
   readonly cancelledAtMs?: number;
   /** A restore has cancelled the run, and `steps` are as of the snapshot. */
   readonly isRestored?: true;
+  /** The run has stopped for these nodes. A resume says that they are back in service. */
+  readonly stoppedFor?: readonly LeftHalfWay[];
+  /** The run has stopped for the work of this newer run, and so would a resume. */
+  readonly newerRun?: string;
+  /** The cause has advice, which the steps' causes may lack: a large result shortens them. */
+  readonly hasAdvice?: boolean;
   readonly steps: readonly StepResult[];
+}
+
+/** Nodes that a run has left half-way. */
+export interface LeftHalfWay {
+  readonly run: string;
+  /** Where it has left them. For a run of another plan, this is the loop that should take them instead. */
+  readonly step: string;
+  readonly nodes: readonly string[];
 }
 
 export interface StepResult {

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { FollowedRun } from '../../../src/orchestration/operations/index.ts';
 import type { StoreClient } from '../../../src/orchestration/operations/index.ts';
 import { outputSources } from '../../../src/orchestration/operations/index.ts';
+import { writePlanResult } from '../../../src/orchestration/plans/index.ts';
 import { runCommand, temporaryDirectory, type Outcome } from '../support/command.ts';
 import { FakeCluster, nodeRecordOf, type Worker } from './support.ts';
 
@@ -120,6 +121,18 @@ describe('a run with a loop', () => {
       To resume: futurestore plan resume ID
       "
     `);
+  });
+
+  test.each([
+    ['advises no resume if it has stopped for a newer run', { newerRun: 'r2' }, false],
+    ['prints a cause that has advice', { hasAdvice: true }, true],
+  ])('%s', async (_, fields, isPrinted) => {
+    const cluster = await inProgress();
+    const key = `${cluster.matching('plans/roll/runs/*')[0]?.key}/result`;
+    cluster.resolve(key, writePlanResult({ outcome: 'failed', cause: 'repair web2', ...fields, steps: [] }));
+    const { stdout } = await command(cluster, 'plan status');
+    expect(stdout).toContain(`roll ID failed after 0s${isPrinted ? ': repair web2' : ''}\n`);
+    expect(stdout.includes('To resume')).toBe(isPrinted);
   });
 
   test('reports where a node failed, and a cleanup that failed too, but no steps of nodes that never started', async () => {

@@ -2,6 +2,8 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ActiveRun, type DecisionInput } from '../../../src/orchestration/orchestrator/runs/active-run.ts';
 import { suspend } from '../../../src/orchestration/orchestrator/runtime/coroutines.ts';
+import { RunHistory } from '../../../src/orchestration/orchestrator/runs/run-history.ts';
+import { RunIndex } from '../../../src/orchestration/orchestrator/runs/run-index.ts';
 import { RunQueue } from '../../../src/orchestration/orchestrator/runs/run-queue.ts';
 import { Driver } from '../../../src/orchestration/orchestrator/runtime/driver.ts';
 import type { WriteOutcome } from '../../../src/orchestration/orchestrator/runtime/write-outcome.ts';
@@ -77,11 +79,14 @@ beforeEach(() => {
     onStuck: () => undefined,
     queue: new RunQueue({
       driver,
-      store: { collect: () => expect.unreachable('other runs were read') },
+      history: new RunHistory({
+        store: { collect: () => expect.unreachable('other runs were read') },
+        index: () => new RunIndex(),
+        loadedRuns: () => [],
+      }),
       turns: new TurnQueues(),
       loadedRuns: () => [run],
-      isCompleteFor: () => true,
-      hasRunEndedSince: () => false,
+      isCompleteUpTo: () => true,
     }),
     logger: silentLogger,
   });

@@ -29,7 +29,6 @@ describe('with beside', () => {
       await site.start({ beside: true }),
     ] as const;
     expect(site.working(...runs)).toEqual(['web1', 'web1', 'web1']);
-    expect(site.takeWarnings().filter((text) => text.includes('does not wait for it'))).toHaveLength(3);
     await site.cancel(runs[2]);
     const queued = await site.start();
     await site.cancel(queued);
@@ -124,17 +123,6 @@ describe.each([
 });
 
 describe('nobody waits for', () => {
-  test("another schedule's run of a plan without a limit, even on the same nodes", async () => {
-    const site = await Site.begin(planOf(plain('backup', 'web1'), plain('tell', 'db1')));
-    const { admin, cluster } = site;
-    const nowMs = await cluster.act(admin.client.clock?.({}) ?? expect.unreachable());
-    const schedule = { plan: 'deploy', begins: { kind: 'once', atMs: nowMs + 3000 }, zone: 'UTC' } as const;
-    for (const name of ['shop', 'wiki']) await cluster.act(addSchedule(admin, { ...schedule, name }, nowMs));
-    await site.pass(5000);
-    const runs = cluster.runs.map(({ id }) => ({ plan: 'deploy', run: id }));
-    expect(site.working(...runs)).toEqual(['web1', 'web1']);
-  });
-
   test('a run on other nodes, although both drain on one balancer', async () => {
     const site = await Site.begin(planOf(loop));
     const texts = { deploy: planOf(loop), one: one.replace('targets: $node', 'targets: db1') };
@@ -145,36 +133,24 @@ describe('nobody waits for', () => {
     const second = await start('web2');
     await site.pass();
     expect(site.working(first, second)).toEqual(['db1', 'db1']);
-    expect(site.takeWarnings()).toEqual([]);
   });
 
-  test('a run of a plan without a limit, which the start names', async () => {
-    const site = await Site.begin(planOf(plain('build', 'web1')));
-    const [first, second] = [await site.start(), await site.start()];
-    expect(site.working(first, second)).toEqual(['web1', 'web1']);
-    expect(site.takeWarnings()).toEqual([
-      expect.stringContaining(
-        `run ${first.run} of this plan has not finished on web1, and this run does not wait`,
-      ),
-    ]);
+  test('a run of a plan with one step and no limit', async () => {
+    const site = await Site.begin(planOf(plain('build', 'web*')));
+    expect(site.working(await site.start(), await site.start())).toEqual(['web1 web2', 'web1 web2']);
   });
 
-  test.each([
-    ['overlap', 'web2'],
-    ['include them', 'web*'],
-  ])('a run of a plan without a limit, whose nodes only %s', async (_, nodes) => {
+  test('a run of a plan without a limit that only shares its controller', async () => {
     const site = await Site.begin(planOf(plain('build', '$nodes'), plain('register', 'db1')));
     const first = await site.start({ parameters: { nodes: 'web1' } });
-    const second = await site.start({ parameters: { nodes } });
-    expect(site.working(first, second)).toEqual(['web1', nodes === 'web2' ? 'web2' : 'web1 web2']);
-    expect(site.takeWarnings()).toEqual([expect.stringContaining('this run does not wait')]);
+    const second = await site.start({ parameters: { nodes: 'web2' } });
+    expect(site.working(first, second)).toEqual(['web1', 'web2']);
   });
 
   test('a dry run, which waits for nobody either', async () => {
     const site = await Site.begin(planOf(loop));
     const runs = [await site.start({ noop: true }), await site.start(), await site.start({ noop: true })];
     expect(site.working(...runs)).toEqual(['web1', 'web1', 'web1']);
-    expect(site.takeWarnings()).toEqual([]);
   });
 
   test('an ad hoc command', async () => {
@@ -186,7 +162,6 @@ describe('nobody waits for', () => {
     await site.pass();
     const runs = [{ plan: 'run', run: 'a' }, { plan: 'run', run: 'b' }, await site.start()];
     expect(site.working(...runs)).toEqual(['web1', 'web1', 'web1']);
-    expect(site.takeWarnings()).toEqual([]);
   });
 
   test('a run that waits for an approval, which then waits itself', async () => {
@@ -232,15 +207,55 @@ describe('nobody waits for', () => {
     expect(site.working(first, second)).toEqual(['web1', '']);
   });
 
-  test('another plan, of which the start warns', async () => {
-    const site = await Site.begin(planOf(loop));
-    const first = await site.start({ plan: 'other' });
-    const second = await site.start({ parameters: { nodes: 'web2' } });
-    expect(site.working(first, second)).toEqual(['web1', 'web2']);
-    expect(site.takeWarnings()).toEqual([
-      expect.stringContaining(
-        `run ${first.run} of the plan other is rolling on web2, and this run does not wait`,
-      ),
+  test('another plan that rolls other nodes, or has no limit', async () => {
+    const site = await Site.begin(planOf(loop, plain('tell', 'db1')));
+    const runs = [
+      await site.start({ plan: 'other', parameters: { nodes: 'web1' } }),
+      await site.start({ parameters: { nodes: 'web2' } }),
+      await site.startText('third', planOf(plain('look', 'web1'), plain('tell', 'db1'))),
+    ];
+    expect(site.working(...runs)).toEqual(['web1', 'web2', 'web1']);
+  });
+});
+
+// Promise: second-runs-wait
+describe('a run waits for', () => {
+  test('another plan that rolls one of its nodes, also under a new leader', async () => {
+    const site = await Site.begin(planOf(loop), 3);
+    const first = await site.start();
+    const second = await site.startText('other', planOf(limited('rotate')), {
+      parameters: { nodes: 'web2' },
+    });
+    await site.cluster.plans.loseLeader();
+    await site.pass(5000);
+    expect(await site.awaitedBy(second)).toEqual([first.run]);
+    await site.finish(first, 3);
+    expect(site.working(first, second)).toEqual(['web2', '']);
+    await site.finish(first, 1);
+    expect(site.working(second)).toEqual(['web2']);
+  });
+
+  const build = [plain('build', '$nodes'), plain('register', 'db1')];
+
+  test.each([
+    ['whose nodes overlap with its own', planOf(...build), 'web*'],
+    ['that lacks one of its steps', planOf(...build, plain('tell', 'web2')), 'web1'],
+  ])('a run of its plan without a limit %s', async (_, text, nodes) => {
+    const site = await Site.begin(planOf(...build));
+    const first = await site.start({ parameters: { nodes: 'web1' } });
+    expect(await site.awaitedBy(await site.startText('deploy', text, { parameters: { nodes } }))).toEqual([
+      first.run,
     ]);
+  });
+
+  test("another schedule's run of a plan without a limit, on the same nodes", async () => {
+    const site = await Site.begin(planOf(plain('backup', 'web1'), plain('tell', 'db1')));
+    const { admin, cluster } = site;
+    const nowMs = await cluster.act(admin.client.clock?.({}) ?? expect.unreachable());
+    const schedule = { plan: 'deploy', begins: { kind: 'once', atMs: nowMs + 3000 }, zone: 'UTC' } as const;
+    for (const name of ['shop', 'wiki']) await cluster.act(addSchedule(admin, { ...schedule, name }, nowMs));
+    await site.pass(5000);
+    const runs = cluster.runs.map(({ id }) => ({ plan: 'deploy', run: id }));
+    expect(site.working(...runs).toSorted()).toEqual(['', 'web1']);
   });
 });

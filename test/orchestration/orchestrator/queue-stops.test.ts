@@ -1,22 +1,29 @@
-/** When a run that has waited stops for a half-way node, and what it does first. */
+/** When a run stops for a half-way node that it cannot take first, and what it does before that. */
 import { describe, expect, test } from 'vitest';
-import { resumeRun, startPlan } from '../../../src/orchestration/operations/index.ts';
+import { resumeRun } from '../../../src/orchestration/operations/index.ts';
 import type { RunAddress } from '../../../src/orchestration/operations/index.ts';
 import {
-  planResultKey,
-  planRunKey,
-  recentRunCount,
-  writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
-import { questionKey } from '../../../src/protocol/keys/index.ts';
-import { resolveOperation } from '../../store/server/support/server-cluster.ts';
-import { textOf } from './support/plan-cluster.ts';
-import { ask, cleanup, limited, loop, one, plain, planOf, Site } from './support/queue-site.ts';
+  ask,
+  cleanup,
+  limited,
+  loop,
+  one,
+  plain,
+  planOf as planOfAnyOrder,
+  Site,
+} from './support/queue-site.ts';
 
-// Promise: waiting-runs-stop-for-half-way-nodes
-describe('a run that has waited', () => {
+/** The list keeps web2 from going first. */
+const planOf = (...steps: readonly string[]): string =>
+  planOfAnyOrder(...steps).replace('"web*"', '"web1, web2"');
+const onWeb1 = { parameters: { nodes: 'web1' } };
+const onWeb2 = { parameters: { nodes: 'web2' } };
+const reversed = { parameters: { nodes: 'web2, web1' } };
+
+// Promise: half-way-nodes-go-first
+describe('a run', () => {
   const stopOf = async (site: Site, run: RunAddress): Promise<string | undefined> =>
-    /^run (.*) half-way, .* resume this one$/.exec((await site.status(run)).cause ?? '')?.[1];
+    /^run (.*) half-way, .* resume this run$/.exec((await site.status(run)).cause ?? '')?.[1];
 
   test.each(['failed', 'was cancelled'])(
     'stops, like those behind it, if the first %s half-way',
@@ -34,12 +41,7 @@ describe('a run that has waited', () => {
         expect(await stopOf(site, run)).toBe(`${first.run} has left web2`);
         expect([...site.cluster.plans.nodes.futures.keys()].join()).not.toContain(`/orders/${run.run}/`);
       }
-      site.takeWarnings();
-      const resumed = await site.cluster.act(resumeRun(site.admin, second));
-      await site.pass();
-      expect(site.takeWarnings()).toContainEqual(
-        expect.stringContaining(`${first.run} of this plan has left web2`),
-      );
+      const resumed = await site.resume(second);
       expect(site.working(resumed)).toEqual(['web1']);
     },
   );
@@ -57,39 +59,24 @@ describe('a run that has waited', () => {
     const site = await Site.begin(planOf(limited('update')));
     const failed = await site.start({ parameters: { nodes: 'web2' } });
     await site.finish(failed, 1, 'failed');
-    for (let count = 0; count < recentRunCount; count += 1)
+    for (let count = 0; count < 10; count += 1)
       await site.finish(await site.start({ parameters: { nodes: 'db1' } }), 1);
     const [first, second] = [await site.start({ parameters: { nodes: 'web1' } }), await site.start()];
     await site.finish(first, 1);
     expect(await stopOf(site, second)).toBe(`${failed.run} has left web2`);
   });
 
-  test('continues if the node is not its own, or is one that it inherits', async () => {
-    const site = await Site.begin(planOf(loop));
-    const [first, second] = [await site.start(), await site.start({ parameters: { nodes: 'web1' } })];
+  test('continues if the node is not in its group, or is one that it inherits', async () => {
+    const site = await Site.begin(planOf(loop, cleanup('db1')));
+    const first = await site.start();
     await site.finish(first, 2);
     await site.finish(first, 1, 'failed');
-    const resumed = await site.cluster.act(resumeRun(site.admin, first));
-    await site.pass();
-    expect(site.working(second, resumed)).toEqual(['web1', '']);
-    await site.finish(second, 2);
+    await site.finish(first, 1);
+    const second = await site.start({ parameters: { nodes: 'db1' } });
+    const resumed = await site.resume(first);
+    expect(site.working(second, resumed)).toEqual(['db1', '']);
+    await site.complete(second);
     expect(site.working(resumed)).toEqual(['web2']);
-  });
-
-  test('only for the orders of a run that was cancelled before its start continues, like any new start', async () => {
-    const site = await Site.begin(planOf(limited('update')));
-    const first = await site.start();
-    const { id: _id, future: _future, ...run } = site.cluster.runs[0] ?? expect.unreachable();
-    const { plans } = site.cluster;
-    // The leader pauses after this decision, and then finds the cancellation and the start together.
-    await site.cluster.act(startPlan(site.admin, { plan: 'other', parameters: { nodes: 'db1' } }));
-    await plans.until('the other run has its order', () => plans.nodes.orders.length > 1);
-    const cancelled = JSON.stringify({ outcome: 'cancelled', steps: [] });
-    await plans.write([resolveOperation(planResultKey('deploy', first.run), cancelled)]);
-    await plans.write([resolveOperation(planRunKey('deploy', 'next'), textOf(writePlanRun(run)))]);
-    await site.pass();
-    expect(plans.nodes.futures.has(questionKey('deploy', 'next', 'update'))).toBe(true);
-    expect(site.working({ plan: 'deploy', run: 'next' })).toEqual(['web1']);
   });
 
   const impatient = one.replaceAll('$node }', '$node, begin_within: 5s }');
@@ -107,7 +94,7 @@ describe('a run that has waited', () => {
       const site = await Site.begin(planOf(web, plain('report', 'db1')), 1, impatient);
       site.switchOff('web1');
       const first = await site.start(how === 'outlasts its window' ? { windowMs: 8000 } : {});
-      const second = await site.start();
+      const second = await site.start(reversed);
       if (how === 'is cancelled') await site.cancel(first);
       else {
         await site.pass(6000);
@@ -117,25 +104,22 @@ describe('a run that has waited', () => {
       expect((await site.status(first)).outcome).toMatch(/failed|timed_out|cancelled/);
       await site.pass(6000);
       expect(site.working(second)).toEqual(['web2']);
-      site.takeWarnings();
-      await site.cancel(await site.start({ parameters: { nodes: 'web1' } }));
-      expect(site.takeWarnings().join()).not.toContain('half-way');
     });
   });
 
   test('continues if the first has failed only for a node that is switched off', async () => {
     const site = await Site.begin(planOf(limited('update', ', begin_within: 5s')));
     site.switchOff('web1');
-    const [first, second] = [await site.start(), await site.start()];
+    const [first, second] = [await site.start(), await site.start(reversed)];
     await site.pass(3000);
     expect((await site.status(first)).outcome).toBe('failed');
-    expect(site.working(second)).toEqual(['web1']);
+    expect(site.working(second)).toEqual(['web2']);
   });
 
   test('stops for a node that was drained on its balancer, and has then begun no order', async () => {
     const site = await Site.begin(planOf(loop), 1, impatient.replace('targets: $node', 'targets: db1'));
     site.switchOff('web1');
-    const [first, second] = [await site.start(), await site.start()];
+    const [first, second] = [await site.start(), await site.start(reversed)];
     await site.finish(first, 1);
     await site.pass(6000);
     expect(await stopOf(site, second)).toBe(`${first.run} has left web1`);
@@ -145,7 +129,7 @@ describe('a run that has waited', () => {
     const site = await Site.begin(
       planOf(limited('update', ', begin_within: 2s, tries: 2, try_sleep: 1s, max_failures: 0')),
     );
-    const [first, second] = [await site.start(), await site.start()];
+    const [first, second] = [await site.start(), await site.start(reversed)];
     site.switchOff('web1');
     await site.finish(first, 1, 'lost');
     await site.pass(4000);
@@ -158,37 +142,33 @@ describe('a run that has waited', () => {
     await site.finish(failed, 1, 'failed');
     site.switchOff('web1');
     await site.start();
-    const third = await site.start();
+    const third = await site.start(reversed);
     await site.pass(6000);
     expect(await stopOf(site, third)).toBe(`${failed.run} has left web1`);
   });
 
   test('continues if the first has tolerated the failure', async () => {
     const site = await Site.begin(planOf(limited('update', ', max_failures: 1')));
-    const [first, second] = [await site.start(), await site.start()];
+    const [first, second] = [await site.start(), await site.start(reversed)];
     await site.finish(first, 1, 'failed');
     await site.finish(first, 1);
-    expect(site.working(second)).toEqual(['web1']);
+    expect(site.working(second)).toEqual(['web2']);
   });
 
-  test('for an approval stops for what has happened since its start, and only for that', async () => {
+  test('stops for what has happened while it waited for an approval', async () => {
     const site = await Site.begin(planOf(ask, loop));
-    const [first, second] = [await site.start(), await site.start()];
-    await site.approve(second);
-    await site.finish(second, 1, 'failed');
-    const third = await site.start();
-    await site.approve(first);
-    expect(await stopOf(site, first)).toBe(`${second.run} has left web1`);
-    await site.approve(third);
-    expect(site.working(third)).toEqual(['web1']);
+    const [failed, asking] = [await site.start(onWeb2), await site.start()];
+    await site.approve(failed);
+    await site.finish(failed, 1, 'failed');
+    await site.approve(asking);
+    expect(await stopOf(site, asking)).toBe(`${failed.run} has left web2`);
   });
 
-  /** The first run has muted and been approved, after the second has failed on web1. */
+  /** The first run has muted and been approved, after the second, which is older, has failed on web2. */
   const stopAfterPreparing = async (site: Site): Promise<readonly [RunAddress, RunAddress]> => {
-    const [first, second] = [await site.start(), await site.start()];
-    for (const run of [first, second]) await site.finish(run, 1);
+    const [second, first] = [await site.start(onWeb2), await site.start()];
+    for (const run of [second, first]) await site.finish(run, 1);
     await site.approve(second);
-    await site.finish(second, 1);
     await site.approve(first);
     await site.cancel(second);
     return [first, second];
@@ -206,9 +186,9 @@ describe('a run that has waited', () => {
     await site.pass(5000);
     expect(site.working(first)).toEqual(['db1']);
     await site.finish(first, 1);
-    expect(await stopOf(site, first)).toBe(`${second.run} has left web1`);
+    expect(await stopOf(site, first)).toBe(`${second.run} has left web2`);
     expect((await site.status(first)).steps.at(-1)).toMatchObject({ name: 'clear', status: 'changed' });
-    await site.cancel(repair);
+    await site.complete(repair);
     const resumed = await site.cluster.act(resumeRun(site.admin, first));
     await site.approve(resumed);
     await site.finish(resumed, 5);
@@ -245,7 +225,7 @@ describe('a run that has waited', () => {
     const [first] = await stopAfterPreparing(site);
     expect(site.working(first)).toEqual(['db1']);
     await site.finish(first, 1);
-    expect((await site.status(first)).cause).toMatch(/half-way, .* and then resume this one$/);
+    expect((await site.status(first)).cause).toMatch(/half-way, .* and then resume this run$/);
   });
 
   test('rolls nothing back if its window has closed in the queue', async () => {
@@ -266,7 +246,7 @@ describe('a run that has waited', () => {
     const site = await Site.begin(planOf(plain('mute', 'db1'), ask, loop, cleanup('db1')), 1, tidying);
     const [first] = await stopAfterPreparing(site);
     await site.finish(first, 1);
-    expect((await site.status(first)).cause).toMatch(/half-way, .* and then resume this one$/);
+    expect((await site.status(first)).cause).toMatch(/half-way, .* and then resume this run$/);
   });
 
   describe.each([
@@ -284,7 +264,7 @@ describe('a run that has waited', () => {
       ['the window', '', { windowMs: 20_000 }, 'timed_out', 'window'],
     ])('after %s', async (end, timeout, options, outcome, cause) => {
       const site = await Site.begin(timeout + planOf(...above, ask, loop, clear, plain('tell', 'db1')));
-      const [first, second] = [await site.start(options), await site.start()];
+      const [first, second] = [await site.start(options), await site.start(onWeb2)];
       for (const run of [first, second]) await site.finish(run, above.length);
       await site.approve(second);
       await site.finish(second, 1);
@@ -299,7 +279,7 @@ describe('a run that has waited', () => {
   test('and is refused runs its step for that failure', async () => {
     const notify = '{ name: notify, command: notify, targets: db1, when: ask.failed }';
     const site = await Site.begin(planOf(ask, loop, notify));
-    const [first, second] = [await site.start(), await site.start()];
+    const [first, second] = [await site.start(), await site.start(onWeb2)];
     await site.approve(second);
     await site.cancel(second);
     await site.refuse(first, 'bad build');
@@ -308,15 +288,15 @@ describe('a run that has waited', () => {
 
   test('does not clean up after a mere approval', async () => {
     const site = await Site.begin(planOf(ask, loop, cleanup('db1')));
-    const [first, second] = [await site.start(), await site.start()];
+    const [second, first] = [await site.start(onWeb2), await site.start()];
     await site.approve(second);
     await site.approve(first);
     await site.cancel(second);
-    expect(await stopOf(site, first)).toBe(`${second.run} has left web1`);
+    expect(await stopOf(site, first)).toBe(`${second.run} has left web2`);
   });
 
   test.each([
-    ['stops before its next step', [plain('report', 'db1')], 'failed'],
+    ['stops before its next step', [limited('report').replace('$nodes', 'db1')], 'failed'],
     ['succeeds if that was all its work', [], 'ok'],
   ])('finishes a repair that sleeps between its tries, cleans up, and %s', async (_, below, outcome) => {
     const update = limited('update', ', turn: web, max_failures: 1, tries: 2, try_sleep: 6s');
@@ -345,13 +325,13 @@ describe('a run that has waited', () => {
 
   test('stops although a run that was on the node earlier has ended later', async () => {
     const site = await Site.begin(planOf(limited('canary'), ask, plain('report', 'db1')));
-    const first = await site.start({ parameters: { nodes: 'web1' } });
+    const first = await site.start(onWeb1);
     await site.finish(first, 1);
-    const second = await site.start({ parameters: { nodes: 'web1' } });
-    await site.approve(first);
-    const third = await site.start();
+    const second = await site.start(onWeb1);
     await site.cancel(second);
-    expect(await stopOf(site, first)).toBe(`${second.run} has left web1`);
-    expect(await stopOf(site, third)).toBe(`${second.run} has left web1`);
+    await site.approve(first);
+    await site.complete(first);
+    expect((await site.status(first)).outcome).toBe('ok');
+    expect(await stopOf(site, await site.start(reversed))).toBe(`${second.run} has left web1`);
   });
 });

@@ -1,5 +1,7 @@
 /** The queue, with runs as a leader without it has left them. */
 import { beforeEach, expect, test } from 'vitest';
+import { RunHistory } from '../../../src/orchestration/orchestrator/runs/run-history.ts';
+import { RunIndex } from '../../../src/orchestration/orchestrator/runs/run-index.ts';
 import { RunQueue, type Contender } from '../../../src/orchestration/orchestrator/runs/run-queue.ts';
 import { Driver } from '../../../src/orchestration/orchestrator/runtime/driver.ts';
 import {
@@ -91,11 +93,14 @@ beforeEach(() => {
   const environment = new VirtualTime().environment({ wallOffsetMs: 0, stoppedUntilMs: 0 });
   queue = new RunQueue({
     driver: new Driver(environment, (error) => expect.unreachable(String(error))),
-    store: { collect: () => expect.unreachable('other runs were read') },
+    history: new RunHistory({
+      store: { collect: () => expect.unreachable('other runs were read') },
+      index: () => new RunIndex(),
+      loadedRuns: () => [],
+    }),
     turns: new TurnQueues(),
     loadedRuns: () => runs,
-    isCompleteFor: () => true,
-    hasRunEndedSince: () => false,
+    isCompleteUpTo: () => true,
   });
 });
 

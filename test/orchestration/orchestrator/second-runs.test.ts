@@ -29,23 +29,18 @@ describe('a second run', () => {
       planOf(plain('backup', 'web1'), plain('master', 'web2')),
       2,
     ],
+    ['a plan without a limit, on one node', planOf(plain('fetch', 'db1'), plain('install', 'db1')), 2],
     ['a probe, a loop and a cleanup', planOf(plain('probe', 'web1'), loop, cleanup('web2')), 6],
   ])('waits for all of %s, and names the first run', async (_, text, orders) => {
     const site = await Site.begin(text);
     const first = await site.start();
-    expect(site.takeWarnings()).toEqual([]);
     const second = await site.start();
-    expect(site.takeWarnings()).toEqual([
-      expect.stringMatching(
-        `^run ${first.run} of this plan has not finished on web1, .*web2: see futurestore plan status ${first.run}$`,
-      ),
-    ]);
     for (let left = orders; left > 0; left -= 1) {
       expect(site.working(second)).toEqual(['']);
       expect((await site.status(second)).steps[0]).toMatchObject({
         status: 'waiting',
         waitsForRun: first.run,
-        reason: `waiting for run ${first.run}, which is ahead with this plan on the same nodes: only a run with --beside does not wait`,
+        reason: `waiting for run ${first.run}, which is ahead on the same nodes: only a run with --beside does not wait`,
       });
       await site.finish(first, 1);
     }
@@ -88,7 +83,7 @@ describe('a second run', () => {
     expect(site.working(second, third)).toEqual(['', '']);
     expect(await site.awaitedBy(second)).toEqual([first.run]);
     await site.refuse(first, 'no');
-    expect((await site.status(second)).cause).toContain(`run ${first.run} has left web1 half-way`);
+    expect(site.working(second, third)).toEqual(['web1', '']);
   });
 
   test('waits for a resumed run that asks before it continues with its half-way node', async () => {
@@ -159,7 +154,7 @@ describe('a second run', () => {
     const first = await cluster.act(
       startPlan(cluster.as('root', { deploy: planOf(loop), one }), { plan: 'deploy' }),
     );
-    const second = await site.start();
+    const second = await site.start({ parameters: { nodes: 'web2' } });
     const bindings = requesterPolicies.bindings.filter(({ principal }) => principal !== 'root');
     await cluster.apply({ ...requesterPolicies, bindings });
     await site.finish(first, 1);

@@ -1,6 +1,7 @@
 /**
- * Three people who start the same plan again and again without asking each other, on nodes that often overlap. They cancel and resume. Two
- * schedules start it too, always at the same moment.
+ * Three people who start two plans again and again without asking each other, on nodes that often overlap. They cancel, and after a failure
+ * they resume, start anew, or repair a node by hand and resume the run that has stopped for it. Two schedules start the first plan too,
+ * always at the same moment.
  */
 import { resolveOperation } from '../../../src/client/index.ts';
 import {
@@ -8,21 +9,21 @@ import {
   confirmationWrite,
   nodeRecordKey,
   planResultKey,
-  planRunKey,
   readPlanResult,
   readScheduleState,
   resumedRun,
   scheduleKey,
+  startRunWrite,
   stateKeyOfSchedule,
   writePlanResult,
-  writePlanRun,
   writeSchedule,
   writeScheduleState,
   type PlanResult,
   type PlanRun,
   type Schedule,
 } from '../../../src/orchestration/plans/index.ts';
-import { rolledPlanName } from '../checks/second-run-checks.ts';
+import { withoutListedOrder } from '../../../src/orchestration/plans/records/listed-order.ts';
+import { otherPlanName, rolledPlanName } from '../checks/second-run-facts.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
 import { turnName } from '../turn-takers.ts';
@@ -114,11 +115,13 @@ const drawRun = (random: Random, all: readonly string[]): PlanRun => {
   const asksToRollBack = random.chance(0.1);
   const otherSteps = random.chance(0.25) ? oneAfterTheOther(own) : drawRollout(random, some);
   const steps = asksToRollBack ? rollbackAfterAsking(some()) : otherSteps;
-  const one = drawSubPlan(random, asksToRollBack ? 0.7 : 0.05);
+  const one = drawSubPlan(random, asksToRollBack ? 0.7 : 0.2);
   const known = all.map((name) => ({ name, nodeRecord }));
   const plan = compiled({ [planName]: { timeout: forever, steps }, one }, known);
+  // As if a pattern had selected the nodes.
+  const ordered = random.chance(0.7) ? withoutListedOrder(plan) : plan;
   return {
-    plan: { ...plan, name: rolledPlanName },
+    plan: { ...ordered, name: random.chance(0.3) ? otherPlanName : rolledPlanName },
     noop: random.chance(0.05),
     skip: [],
     ...(random.chance(0.05) && { beside: true }),
@@ -182,7 +185,8 @@ export class SecondRuns {
       this.#open.add(id);
       const result = await this.#run(person, random, id, run);
       this.#open.delete(id);
-      const isResumed = result?.outcome === 'failed' && random.chance(0.7);
+      const mayResume = result?.outcome === 'failed' && result.newerRun === undefined;
+      const isResumed = mayResume && random.chance(result.stoppedFor === undefined ? 0.5 : 0.8);
       resumed = isResumed ? resumedRun(run, id, result) : undefined;
       await pause(this.#world.time, person.life, random.exponential(meanPauseMs));
     }
@@ -234,10 +238,12 @@ export class SecondRuns {
     run: PlanRun,
   ): Promise<PlanResult | undefined> {
     const { time, trace, operations } = this.#world;
-    const resultKey = planResultKey(rolledPlanName, id);
+    const resultKey = planResultKey(run.plan.name, id);
     const ask = run.plan.steps.find(({ name }) => name === 'ask');
     trace.say(`the run ${id} starts: ${JSON.stringify(run)}`);
-    await surely(time, life, () => client.resolve(planRunKey(rolledPlanName, id), writePlanRun(run)));
+    // Without its precondition, the write can be repeated.
+    const start = { ...startRunWrite(run, { id, atMs: 0 }), preconditions: {} };
+    await surely(time, life, () => client.batch([start]));
     if (random.chance(0.25)) {
       await pause(time, life, random.exponential(meanPatienceMs));
       const cancelled = writePlanResult({ outcome: 'cancelled', cause: 'enough', steps: [] });
@@ -245,7 +251,7 @@ export class SecondRuns {
       operations.add('run of a plan cancelled');
     } else if (ask !== undefined) {
       await pause(time, life, random.exponential(ask.when.length > 0 ? meanRollbackAnswerMs : meanAnswerMs));
-      const answer = confirmationWrite(approvalKey(rolledPlanName, id, 'ask'), undefined);
+      const answer = confirmationWrite(approvalKey(run.plan.name, id, 'ask'), undefined);
       await surely(time, life, () => client.batch([answer]));
     }
     const ended = await surely(time, life, () => client.await(resultKey, { timeoutMs: 5000 }));

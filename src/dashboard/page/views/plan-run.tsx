@@ -157,7 +157,13 @@ function RunFacts({ view }: { readonly view: PlanRunView }): JSX.Element {
         <Fact name="Run">{run}</Fact>
         {view.waitsForRun !== undefined && (
           <Fact name="Waits for">
-            <PageLink to={{ kind: 'plan-run', plan, run: view.waitsForRun }}>{view.waitsForRun}</PageLink>
+            {view.awaitedPlan === undefined ? (
+              view.waitsForRun
+            ) : (
+              <PageLink to={{ kind: 'plan-run', plan: view.awaitedPlan, run: view.waitsForRun }}>
+                {view.waitsForRun}
+              </PageLink>
+            )}
           </Fact>
         )}
         {resumes !== undefined && (

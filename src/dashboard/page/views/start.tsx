@@ -2,12 +2,11 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { WhenFetched, Problems, useApiResult } from '../parts/answers.tsx';
-import { Warnings } from '../parts/approval-review.tsx';
 import { Heading } from '../parts/notices.tsx';
 import { PlanTabs } from '../parts/plan-tabs.tsx';
 import { Section } from '../parts/section.tsx';
 import { TextBox } from '../parts/text-box.tsx';
-import { plural, NameList, PageLink } from '../parts/texts.tsx';
+import { plural, NameList } from '../parts/texts.tsx';
 import { addressOf } from '../state/address.ts';
 import { callApi, type ApiResult } from '../state/api.ts';
 import { Drafts } from '../state/drafts.ts';
@@ -121,7 +120,6 @@ interface Submission {
   readonly id: string;
   /** An earlier attempt has had no clear answer, and may have started a run. */
   readonly isRetry: boolean;
-  readonly seenWarnings: readonly string[];
   readonly seenPreview: Preview | undefined;
 }
 
@@ -136,20 +134,17 @@ const hasOtherTargets = (seen: Preview | undefined, preview: Preview): boolean =
 };
 
 /**
- * Requests a preview, or starts a run, of the publication that the form shows. Warnings or targets that the user has not seen lead only to
- * the preview.
+ * Requests a preview, or starts a run, of the publication that the form shows. Targets that the user has not seen lead only to the preview.
  */
 const postForm = async (
   { plan, publishedAt }: PublishedPlan,
-  { action, parameters, id, isRetry, seenWarnings, seenPreview }: Submission,
+  { action, parameters, id, isRetry, seenPreview }: Submission,
 ): Promise<ApiResult<Preview | { run: string }>> => {
   const body = { parameters, publishedAt, noop: action === 'noop' };
   // A preview finds invalid values first, so that a typo is not recorded as a denied request.
   const preview = await callApi<Preview>(`${pathOf(plan)}/preview`, { body });
-  // The preview of a retry would warn of the very run that the first attempt has started.
   const needsReview = preview.ok
-    ? (!isRetry && preview.warnings?.some((text) => !seenWarnings.includes(text)) === true) ||
-      hasOtherTargets(seenPreview, preview.value)
+    ? hasOtherTargets(seenPreview, preview.value)
     : preview.status === invalidValuesStatus || (preview.reason === 'plan_replaced' && !isRetry);
   if (action === 'preview' || needsReview) return preview;
   return callApi<{ run: string }>(`${pathOf(plan)}/runs`, {
@@ -194,9 +189,6 @@ function StartForm({
   /** The fields that were changed since the last submission. Their errors are hidden. */
   const [editedFields, setEditedFields] = useState<ReadonlySet<string>>(new Set());
   const [preview, setPreview] = useState<Preview>();
-  const [warnings, setWarnings] = useState<readonly string[]>([]);
-  /** A run that has started with a new warning. The page stays, so that the user can read it. */
-  const [startedRun, setStartedRun] = useState<string>();
 
   // Focus the first required field initially, and the first invalid one after each submission.
   const form = useRef<HTMLFormElement>(null);
@@ -218,7 +210,6 @@ function StartForm({
     setSubmissionId(crypto.randomUUID());
     setEditedFields(new Set([...editedFields, name]));
     setPreview(undefined);
-    setStartedRun(undefined);
   };
   const showNewVersion = async (): Promise<void> => {
     const answer = await callApi<PublishedPlan>(pathOf(plan));
@@ -232,13 +223,12 @@ function StartForm({
       ),
     );
   };
-  const showStarted = (run: string, hasNewWarning: boolean): void => {
+  const showStarted = (run: string): void => {
     drafts.discard(formId);
     setNotice(undefined);
     // Back then leads to a form with this run's values.
     if (form.current !== null) history.replaceState(null, '', addressOf({ kind: 'start', plan, from: run }));
-    if (hasNewWarning) setStartedRun(run);
-    else location.hash = addressOf({ kind: 'plan-run', plan, run });
+    location.hash = addressOf({ kind: 'plan-run', plan, run });
   };
   const send = async (action: string): Promise<void> => {
     const answer = await postForm(published, {
@@ -246,7 +236,6 @@ function StartForm({
       parameters: parametersOf(parameters, inputs),
       id: submissionId,
       isRetry: unansweredId === submissionId,
-      seenWarnings: warnings,
       seenPreview: preview,
     });
     if (!answer.ok) {
@@ -255,15 +244,8 @@ function StartForm({
       return showErrors(errorsOf(parameters, answer.problems));
     }
     const { value } = answer;
-    // A retry is meant to find the first run, and the user has chosen no key.
-    const reported = (answer.warnings ?? []).filter((text) => !text.startsWith('this idempotency key'));
-    setWarnings(reported);
     showErrors(noErrors);
-    if ('run' in value)
-      return showStarted(
-        value.run,
-        reported.some((text) => !warnings.includes(text)),
-      );
+    if ('run' in value) return showStarted(value.run);
     setPreview(value);
     if (action !== 'preview' && hasOtherTargets(preview, value))
       showErrors(
@@ -316,16 +298,7 @@ function StartForm({
         {!mayStart && <p>You do not have permission to start this plan.</p>}
         {errors.others.length > 0 && <Problems problems={errors.others} />}
       </form>
-      <div role="status">
-        <Warnings warnings={warnings} />
-        {startedRun !== undefined && (
-          <p>
-            Run <PageLink to={{ kind: 'plan-run', plan, run: startedRun }}>{startedRun}</PageLink> has
-            started.
-          </p>
-        )}
-        {preview !== undefined && <Steps preview={preview} />}
-      </div>
+      <div role="status">{preview !== undefined && <Steps preview={preview} />}</div>
     </>
   );
 }

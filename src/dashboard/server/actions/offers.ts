@@ -41,7 +41,7 @@ export interface ActionOffers {
     nodeFacts: NodeFacts,
   ): readonly Action[];
   /** Offers to cancel a run in progress, or to resume a finished one. */
-  forPlanRun(run: RunState, plans: PlansSnapshot, nodeFacts: NodeFacts): readonly Action[];
+  forPlanRun(run: RunState, nodeFacts: NodeFacts): readonly Action[];
   /** Whether this dashboard may write the incident history. */
   readonly mayRecordIncidents: boolean;
   /** Whether the viewer may add a note to an incident, and remove it. */
@@ -70,9 +70,9 @@ export const offersFor = (rights: Rights, connectionOptions: readonly string[] =
       ...rerunOffers(viewer, node, plans, nodeFacts),
       ...accessOffers(viewer, principal),
     ],
-    forPlanRun: (run, plans, nodeFacts) => {
+    forPlanRun: (run, nodeFacts) => {
       const isInProgress = run.facts.result === undefined;
-      return isInProgress ? cancelOffers(viewer, run) : resumeOffers(viewer, run, plans, nodeFacts);
+      return isInProgress ? cancelOffers(viewer, run) : resumeOffers(viewer, run, nodeFacts);
     },
     forSchedule: (schedule) => scheduleOffers(schedule, rights, command),
     mayRecordIncidents: rights.may('resolve', recordKey('*')),

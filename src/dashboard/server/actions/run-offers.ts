@@ -5,7 +5,7 @@
  * An action has the `request` that the page sends back, a confirmation text (`question`) and the equivalent `command`. `work` lists what
  * would run, and `isFinal` means that the action cannot be undone.
  */
-import { canRepeat, newerRunsWarning, remainingStepLine } from '../../../orchestration/operations/index.ts';
+import { canRepeat, remainingStepLine } from '../../../orchestration/operations/index.ts';
 import {
   hasApprovalRule,
   orderKey,
@@ -159,7 +159,6 @@ export const cancelOffers = ({ rights, command }: Viewer, { facts, title }: RunS
 export const resumeOffers = (
   { rights, command }: Viewer,
   { facts, title, startedBy, resumption }: RunState,
-  plans: PlansSnapshot,
   { nodeRecords }: NodeFacts,
 ): readonly Action[] => {
   const { plan, id, run } = facts;
@@ -170,11 +169,7 @@ export const resumeOffers = (
     (canRepeat(steps, nodeRecords, run.skip) && mayRun(rights, plan, nodes));
   const remaining = mayResume ? resumption() : undefined;
   if (remaining === undefined) return [];
-  const warning = newerRunsWarning(
-    facts,
-    plans.runs.map((other) => other.facts),
-  );
-  const warnings = [...(warning === undefined ? [] : [warning]), ...remaining.warnings];
+  const { warnings } = remaining;
   const effect = `A new run of ${title} will do the work that did not succeed in this one`;
   return [
     {

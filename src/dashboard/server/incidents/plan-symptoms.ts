@@ -91,7 +91,7 @@ const adviceAfterFailure = ({ facts: { run } }: RunState, onlyMissedWindow: bool
 const adHocPlans: ReadonlySet<string> = new Set(['run', 'rerun', 'restart', 'reboot', 'update']);
 
 /** The symptom of a run that has finished with a failure. */
-const failedRunSymptom = (run: RunState, { offers, plans, facts: siteFacts }: Inputs): Symptom => {
+const failedRunSymptom = (run: RunState, { offers, facts: siteFacts }: Inputs): Symptom => {
   const { plan, endedAtMs, result } = run.facts;
   const { failed, lost, skipped } = unfinishedNodesOf(run);
   /** The maintenance window closed before the run finished, but no node failed. */
@@ -116,7 +116,7 @@ const failedRunSymptom = (run: RunState, { offers, plans, facts: siteFacts }: In
       effect: shownCause(run.facts.run.plan, cause),
     },
     advice: adviceAfterFailure(run, onlyMissedWindow),
-    actions: () => offers.forPlanRun(run, plans, siteFacts.nodes),
+    actions: () => offers.forPlanRun(run, siteFacts.nodes),
   };
 };
 

@@ -1,5 +1,4 @@
 /** The view of the steps that wait for approval. */
-import { newerRunsWarning } from '../../../orchestration/operations/index.ts';
 import {
   parseStepName,
   concurrencyOf,
@@ -53,7 +52,7 @@ export const approvalsView = (
 
 /** What an approver needs to know about one step: who asks, for which nodes, what follows, and any warnings. */
 export const pendingApproval = (
-  { plans, offers }: Inputs,
+  { offers }: Pick<Inputs, 'offers'>,
   state: RunState,
   step: string,
 ): PendingApproval => {
@@ -84,7 +83,7 @@ export const pendingApproval = (
     parameters: parametersOf(run),
     nodes: { total: nodes.length, text: nameRangesText(nodes) },
     next: nextStepsText(stepsAfter(steps, step).filter(isIncluded)),
-    warnings: warningsAbout(state, plans.runs),
+    warnings: warningsAbout(state),
     ...(ineligible !== undefined && { ineligible }),
   };
 };
@@ -107,11 +106,10 @@ const nextStepsText = (after: readonly Step[]): string => {
   return `${stepWorkText(first)}${more}`;
 };
 
-const warningsAbout = (state: RunState, allRuns: readonly RunState[]): readonly string[] => {
-  const factsOfAllRuns = allRuns.map(({ facts }) => facts);
+const warningsAbout = (state: RunState): readonly string[] => {
   const skip = [...new Set(state.facts.run.skip.map((name) => parseStepName(name).shared))];
   const skipWarning = skip.length === 0 ? undefined : `this run skips ${skip.join(', ')}`;
-  const warnings = [newerRunsWarning(state.facts, factsOfAllRuns), failuresWarning(state), skipWarning];
+  const warnings = [failuresWarning(state), skipWarning];
   return warnings.filter((warning) => warning !== undefined);
 };
 

@@ -156,7 +156,7 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
   const resumptionOf = (): Resumption | undefined => {
     const derived = awaitsRecord(resultFuture) ? cancellationRecord(facts, nowMs) : undefined;
     const finished = resumableRun(facts.id, runFuture, resultFuture, derived);
-    if ('problem' in finished) return undefined;
+    if ('problem' in finished || finished.result.newerRun !== undefined) return undefined;
     const next = resumedRun(finished.value, facts.id, finished.result);
     return { steps: remainingWork(next), warnings: resumeWarnings(next, finished.result) };
   };

@@ -135,6 +135,7 @@ export const planRunView = (
   const times = new RunTimes(facts);
   const { publication, resumes } = facts.run;
   const waitsForRun = awaitedRunIn(facts.place);
+  const awaitedPlan = waitsForRun && plans.runs.find((other) => other.facts.id === waitsForRun)?.facts.plan;
   const folded = new Map(withLoopsFolded(view().steps).map((step) => [step.name, step]));
   const steps = stepsOnPage(view().steps, expandedStepName).map((step) => folded.get(step.name) ?? step);
   const expandedStep = steps.find(({ name }) => name === expandedStepName);
@@ -158,12 +159,13 @@ export const planRunView = (
     mayRunAgain: publication !== undefined && facts.result !== undefined && offers.mayStart(plan),
     ...(resumes && { resumes: resumes.run }),
     ...(waitsForRun !== undefined && { waitsForRun }),
+    ...(awaitedPlan !== undefined && { awaitedPlan }),
     steps: steps.map((step) => stepRow({ plans, offers }, state, times, step, steps.length)),
     ...(expandedStep && {
       targets: rowsInRange(expandedStep.targets, window, (target) => targetRow(target, expandedStep, times)),
     }),
     events: eventRows(archivedRunOf(state, archived)),
-    actions: offers.forPlanRun(state, plans, nodes),
+    actions: offers.forPlanRun(state, nodes),
   };
 };
 

@@ -104,7 +104,7 @@ export const showPublication = async (context: OperationContext, plan: string): 
 };
 
 /** The plans whose publication key, `plans/PLAN/published`, appears in a rule of these policies. Sorted, without duplicates. */
-export const plansNamedIn = ({ policies }: PolicyDocument): readonly string[] => {
+const plansNamedIn = ({ policies }: PolicyDocument): readonly string[] => {
   const rules = Object.values(policies).flat();
   const patterns = rules.flatMap((rule) => rule.on ?? []);
   const plans = new Set<string>();

@@ -23,7 +23,6 @@ import type { Parameters, PlanRequest, RequestAnswer, RunPreview } from '../../p
 import { ownPrincipal, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { checkPositive, InvalidPlanError, OrchestrationError } from '../errors.ts';
-import { warnInPreview, warnOfRunsBeside } from '../runs/other-runs.ts';
 import type { StartedRun } from '../runs/start.ts';
 import { checkPublishedName, findPublication } from './known-publications.ts';
 
@@ -255,15 +254,13 @@ export const startPublished = async (
     ...(windowMs !== undefined && { windowMs }),
     ...(publishedAtMs !== undefined && { publishedAtMs }),
   } as const;
-  const started = requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));
-  await warnOfRunsBeside(context, started);
-  return started;
+  return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));
 };
 
-/** What `startPublished` would do now. It throws the same refusals, gives the same warnings, and starts nothing. */
+/** What `startPublished` would do now. It throws the same refusals, and starts nothing. */
 export const previewPublished = async (
   context: OperationContext,
-  { plan, parameters = {}, noop }: Pick<StartPublishedRequest, 'plan' | 'parameters' | 'noop'>,
+  { plan, parameters = {} }: Pick<StartPublishedRequest, 'plan' | 'parameters'>,
   { publishedAtMs }: ShownPublication = {},
 ): Promise<RunPreview> => {
   let preview: RunPreview | undefined;
@@ -275,6 +272,5 @@ export const previewPublished = async (
   }
   if (preview === undefined)
     throw new OrchestrationError('unreadable', 'the answer has no preview: check the server logs');
-  if (noop !== true) await warnInPreview(context, plan, preview);
   return preview;
 };

@@ -13,7 +13,6 @@ import { NoQuestionError, OrchestrationError } from '../errors.ts';
 import { listAll } from '../reads.ts';
 import { approvalPreview, type ApprovalPreview } from './approval-preview.ts';
 import type { RunAddress } from './followed-run.ts';
-import { readNewerRunsWarning } from './newer-runs.ts';
 
 const noSuchRun = (run: string): Error => new OrchestrationError('not_found', `there is no run ${run}`);
 
@@ -35,10 +34,9 @@ export const openQuestions = async (
   const hasRunFinished = facts.result !== undefined;
   const stepsWithQuestion = [...(facts.questions?.keys() ?? [])];
   if (hasRunFinished || stepsWithQuestion.length === 0) return [];
-  const warning = await readNewerRunsWarning(context, facts);
   // A question that is no longer open has no preview.
   return stepsWithQuestion.flatMap(
-    (step) => approvalPreview(facts, { step, startedBy: runFuture.producer, now, warning }) ?? [],
+    (step) => approvalPreview(facts, { step, startedBy: runFuture.producer, now }) ?? [],
   );
 };
 

@@ -46,8 +46,6 @@ export interface ApprovalPreview {
   /** What applies to the whole run. */
   readonly terms: readonly string[];
   readonly steps: readonly PreviewedStep[];
-  /** Names the plan's newer runs whose work this run may undo. */
-  readonly warning?: string;
 }
 
 /** The latest time that a `Date` can hold. */
@@ -130,12 +128,10 @@ export const approvalPreview = (
     step: name,
     startedBy,
     now,
-    warning,
   }: {
     readonly step: string;
     readonly startedBy: string;
     readonly now: () => number;
-    readonly warning?: string | undefined;
   },
 ): ApprovalPreview | undefined => {
   const { run } = facts;
@@ -158,7 +154,6 @@ export const approvalPreview = (
     startedBy,
     ...triggerOf(run),
     terms,
-    ...(warning !== undefined && { warning }),
     steps,
   };
 };
@@ -174,12 +169,7 @@ const stepLines = ({ name, targets, work, terms, ifFails = 'unknown' }: Previewe
 
 /** The preview as text for the command line. */
 export const previewLines = (preview: ApprovalPreview): readonly string[] => {
-  const { plan, run, startedBy, triggeredBy, terms, steps, warning } = preview;
+  const { plan, run, startedBy, triggeredBy, terms, steps } = preview;
   const starter = triggeredBy === undefined ? startedBy : `${startedBy}, triggered by ${triggeredBy},`;
-  const lines = [
-    `${starter} started run ${run} of ${plan}; ${terms.join('; ')}.`,
-    ...steps.flatMap(stepLines),
-  ];
-  if (warning !== undefined) lines.push(`Warning: ${warning}.`);
-  return lines;
+  return [`${starter} started run ${run} of ${plan}; ${terms.join('; ')}.`, ...steps.flatMap(stepLines)];
 };

@@ -14,14 +14,12 @@ import {
   approvalRuleOf,
 } from '../../plans/index.ts';
 import type { PlanView, RunFacts } from '../../plans/index.ts';
-import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { NoQuestionError, OrchestrationError } from '../errors.ts';
 import { answerApprovalWithRule, openQuestions } from './answer-control.ts';
 import type { ApprovalPreview } from './approval-preview.ts';
 import { FollowedRun } from './followed-run.ts';
 import type { RunAddress } from './followed-run.ts';
-import { readNewerRunsWarning } from './newer-runs.ts';
 
 export interface Answer {
   /** Can be omitted if only one step is waiting for approval. */
@@ -89,7 +87,6 @@ export const answerStep = async (
     throw new OrchestrationError('not_found', `there is no run ${address.run}`);
   const approvalKeyOf = (stepName: string): string => approvalKey(address.plan, address.run, stepName);
   const readAnswer = (stepName: string) => client.get(approvalKeyOf(stepName), { timeoutMs });
-  const isApproving = refusal === undefined;
 
   // Find the waiting steps, once all their questions are written or the run has finished.
   const unwrittenKeys = unwrittenQuestionKeys(address, facts, view);
@@ -117,10 +114,9 @@ export const answerStep = async (
       `step ${step} of run ${address.run} is not asking question ${expectedQuestion}: review the run again`,
     );
 
-  // A waiting step with a rule: answer its question. `confirm` gets the warning as part of the preview.
+  // A waiting step with a rule: answer its question.
   if (preview !== undefined) {
-    if (confirm !== undefined) await confirm(preview);
-    else if (isApproving && preview.warning !== undefined) warn(context, preview.warning);
+    await confirm?.(preview);
     return { step, missing: await answerApprovalWithRule(context, preview, refusal) };
   }
 
@@ -133,8 +129,6 @@ export const answerStep = async (
     );
 
   // A waiting step without a rule: settle its key.
-  const warning = isApproving ? await readNewerRunsWarning(context, facts) : undefined;
-  if (warning !== undefined) warn(context, warning);
   try {
     await client.batch([confirmationWrite(approvalKeyOf(step), existingAnswer, refusal)], { timeoutMs });
     return { step, missing: 0 };

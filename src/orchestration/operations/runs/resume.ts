@@ -24,8 +24,6 @@ import { besideIsPublishers } from '../publications/known-publications.ts';
 import { requestedRun, sendRequest } from '../publications/request.ts';
 import { readFinalResult } from './cancellation-record.ts';
 import type { RunAddress } from './followed-run.ts';
-import { readNewerRunsWarning } from './newer-runs.ts';
-import { warnOfOtherRuns } from './other-runs.ts';
 import { remainingWork, type RemainingStep } from './remaining-steps.ts';
 import { launchRun } from './start.ts';
 import type { StartedRun } from './start.ts';
@@ -126,18 +124,10 @@ export const resumeRun = async (
     isOwn: producer === client.state.server?.principal,
     remainingSteps: remainingWork(newRun),
   };
-  const warning = await readNewerRunsWarning(context, {
-    plan,
-    id: run,
-    run: earlierRun,
-    startedAtMs: runFuture?.changedAtMs ?? 0,
-  });
-  if (warning !== undefined) warn(context, warning);
   await warnIfFromSnapshot(context, newRun, resultFuture);
   for (const text of resumeWarnings(newRun, result)) warn(context, text);
   // Only the servers can start a run of a published plan, so they are asked to resume it.
   if (earlierRun.publication !== undefined) {
-    await warnOfOtherRuns(context, newRun);
     await confirm?.(preview);
     const request = { kind: 'resume', run, ...(windowMs !== undefined && { windowMs }) } as const;
     return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));

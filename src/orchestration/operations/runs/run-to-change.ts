@@ -12,7 +12,6 @@ import type { Answer } from './approve.ts';
 import { findRun, listRuns, runsOfPlan, type KnownRun } from './find-run.ts';
 import { FollowedRun } from './followed-run.ts';
 import { listPlanRuns, type ListedRun } from './list.ts';
-import { targetsOf } from './newer-runs.ts';
 
 /** Takes a plan's runs, newest first, and returns those that its name fits. */
 type Fit = (runs: readonly KnownRun[], plan: string) => readonly KnownRun[] | Promise<readonly KnownRun[]>;
@@ -91,6 +90,12 @@ export const runToAnswer = (
     return asks.includes(true) ? open.filter((_, index) => asks[index]) : open;
   });
 
+/** The targets of the steps that can change something. */
+const targetsOf = ({ plan, noop, skip }: PlanRun): readonly string[] =>
+  noop
+    ? []
+    : plan.steps.filter((step) => !step.noop && !skip.includes(step.name)).flatMap((step) => step.targets);
+
 const storedRun = ({ future }: KnownRun): PlanRun | undefined => {
   const read = readPlanRun(future.value ?? noBytes);
   return read.ok ? read.value : undefined;
@@ -113,7 +118,7 @@ const withWorkLeft = (runs: readonly KnownRun[]): readonly KnownRun[] => {
     if (succeeded === true) {
       // Most runs have succeeded, and most of those never have to be parsed.
       let nodes: ReadonlySet<string> | undefined;
-      const read = (run = storedRun(known)): ReadonlySet<string> => new Set(run && targetsOf({ run }));
+      const read = (run = storedRun(known)): ReadonlySet<string> => new Set(run && targetsOf(run));
       successes.push({ revision: known.result?.revision ?? 0, nodes: () => (nodes ??= read()) });
       return false;
     }
@@ -124,7 +129,7 @@ const withWorkLeft = (runs: readonly KnownRun[]): readonly KnownRun[] => {
     if (run.noop || run.plan.steps.length === 0) return false;
     const later = successes.filter(({ revision }) => revision > (known.result?.revision ?? Infinity));
     const isReplaced = (node: string): boolean => later.some(({ nodes }) => nodes().has(node));
-    return later.length === 0 || !targetsOf({ run }).every(isReplaced);
+    return later.length === 0 || !targetsOf(run).every(isReplaced);
   });
 };
 

@@ -32,7 +32,6 @@ import { preparePlan } from '../plans/compile.ts';
 import type { PlanRequest } from '../plans/compile.ts';
 import { withPayloads } from '../work/sent-work.ts';
 import type { RunAddress } from './followed-run.ts';
-import { warnOfOtherRuns } from './other-runs.ts';
 
 export interface StartedRun extends RunAddress {
   /** The run's name for display. */
@@ -113,7 +112,6 @@ export const launchRun = async (
   if (windowMs !== undefined) checkPositive('windowMs', windowMs);
   refuseUnknownResults(planned);
   refuseUnfitNodes(planned.plan, known, planned.skip);
-  await warnOfOtherRuns(context, planned);
   // Confirm before reading any local file: when another user's run is repeated, that user has chosen the paths.
   await beforeStart?.();
   const { run, localEnds } = await prepareAttachedSteps(context, planned, options);
@@ -141,7 +139,7 @@ export interface StartRequest extends PlanRequest {
   /** Skips all steps before this one. */
   readonly from?: string | undefined;
   readonly skip?: readonly string[] | undefined;
-  /** The run neither waits for other runs of the plan, nor holds them up. */
+  /** The run stays outside the queue: it neither waits for other runs, nor holds them up. */
   readonly beside?: boolean | undefined;
   /** No node starts later than this after the start of the run. */
   readonly windowMs?: number | undefined;

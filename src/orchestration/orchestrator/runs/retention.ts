@@ -59,10 +59,15 @@ export const newestFirst = (finished: readonly IndexedRun[]): readonly IndexedRu
 const resultOf = ({ records }: IndexedRun): Pick<Future, 'revision' | 'changedAtMs'> =>
   records.result ?? { revision: 0, changedAtMs: 0 };
 
-/** Decides what to delete now. */
-export const retentionOf = (finished: readonly IndexedRun[], limits: RunLimits, nowMs: number): Retention => {
+/** Decides what to delete now. The runs in `neededIds` are never surplus. */
+export const retentionOf = (
+  finished: readonly IndexedRun[],
+  limits: RunLimits,
+  nowMs: number,
+  neededIds: ReadonlySet<string> = new Set(),
+): Retention => {
   const runs = newestFirst(finished);
-  const excess = excessOf(runs, limits);
+  const excess = excessOf(runs, limits, neededIds);
   const expired: Expired[] = [];
   let isOverLimit = false;
   for (const run of runs.toReversed()) {
@@ -98,8 +103,8 @@ const whatToDelete = (run: IndexedRun, excess: Excess, nowMs: number): Expired['
 };
 
 /** `runs` are sorted newest first. */
-const excessOf = (runs: readonly IndexedRun[], limits: RunLimits): Excess => {
-  const surplus = surplusOfPlans(runs);
+const excessOf = (runs: readonly IndexedRun[], limits: RunLimits, neededIds: ReadonlySet<string>): Excess => {
+  const surplus = new Set([...surplusOfPlans(runs)].filter(({ id }) => !neededIds.has(id)));
   const overOrderLimit = runsBeyondBytes(withRerunsLast(runs), limits.orderBytesMax, (run) => run.orderBytes);
   // The runs most worth keeping come first. Surplus runs go to the back, so that one busy plan does not push out the few runs of another,
   // which a schedule may want to resume.

@@ -24,7 +24,9 @@ import {
   newestFirst,
   retentionOf,
   type Expired,
+  type Retention,
 } from './retention.ts';
+import type { RunHistory } from './run-history.ts';
 import type { IndexedRun } from './run-index.ts';
 import type { RunLoader } from './run-loader.ts';
 
@@ -58,12 +60,14 @@ const resultsWithoutOrder = (futures: readonly Future[]): readonly Future[] => {
 export class RunCleaner {
   readonly #context: JobContext;
   readonly #loader: RunLoader;
+  readonly #history: RunHistory;
   readonly #runFinished = new Signal();
   #isDueSoon = false;
 
-  constructor(context: JobContext, loader: RunLoader) {
+  constructor(context: JobContext, loader: RunLoader, history: RunHistory) {
     this.#context = context;
     this.#loader = loader;
+    this.#history = history;
   }
 
   /** Whether runs finish faster than they are deleted. Runs that finished under earlier leaders are not counted. */
@@ -103,13 +107,12 @@ export class RunCleaner {
   }
 
   *#clean(): Coroutine {
-    const { store, limits } = this.#context;
     this.#loader.index.dropEmpty();
-    const nowMs = yield* store.clusterTimeMs();
+    const nowMs = yield* this.#context.store.clusterTimeMs();
     const finished = this.#finishedRuns();
     // Undeletable runs do not count towards the limits, or all other runs would be deleted to make room for them.
     const deletable = finished.filter((run) => !isUndeletable(run));
-    const { expired, isOverLimit } = retentionOf(deletable, limits, nowMs);
+    const { expired, isOverLimit } = yield* this.#retentionOf(deletable, nowMs);
     this.#isDueSoon = isOverLimit;
     const retries = finished
       .filter((run) => isRetryDue(run, nowMs))
@@ -121,6 +124,14 @@ export class RunCleaner {
     }
     this.#loader.continueLoading();
     for (const run of this.#loader.index.all()) yield* this.#deleteOrphans(run, nowMs);
+  }
+
+  /** Only a failed run's record shows the next leader its half-way nodes. Finding those runs can take many reads, so it waits until needed. */
+  *#retentionOf(runs: readonly IndexedRun[], nowMs: number): Coroutine<Retention> {
+    const { limits } = this.#context;
+    const retention = retentionOf(runs, limits, nowMs);
+    if (retention.expired.every(({ run, what }) => what === 'orders' || run.hasSucceeded)) return retention;
+    return retentionOf(runs, limits, nowMs, yield* this.#history.runsWithHalfWayNodes());
   }
 
   #finishedRuns(): readonly IndexedRun[] {

@@ -5,7 +5,7 @@
  * `nodes/`, and only their total size and age are kept.
  */
 import { withoutValue } from '../../../protocol/index.ts';
-import { ordersOfNodePattern, planResultKey, runRecordsPattern } from '../../../protocol/keys/index.ts';
+import { ordersOfNodePattern, runRecordsPattern } from '../../../protocol/keys/index.ts';
 import {
   awaitsRecord,
   cancellationIn,
@@ -29,6 +29,9 @@ const sizeOf = ({ key, value, rejection, author = '' }: Future): number =>
 const recordSizeOf = (future: Future): number =>
   sizeOf(future) + (future.value === undefined ? 0 : expandedText(future.value).length);
 
+/** A result starts with its outcome, so it need not be parsed. */
+const success = '{"outcome":"ok"';
+
 export const isSettled = (future: Future | undefined): future is Future =>
   future !== undefined && future.state !== 'pending';
 
@@ -50,6 +53,8 @@ export class IndexedRun {
   deletionRefusedAtMs: number | undefined;
   /** When the run was cancelled, if the leader's record has since replaced its result. */
   cancelledAtMs: number | undefined;
+  /** False until the result's value has been seen. */
+  hasSucceeded = false;
   readonly #recordSizes = new Map<string, number>();
 
   constructor(id: string) {
@@ -78,8 +83,7 @@ export class IndexedRun {
   /** Tracks a record of the run. `future` is undefined if the key was deleted. */
   setRecord(parsedKey: ParsedPlanOrOrderKey, key: string, future: Future | undefined): void {
     this.records.set(parsedKey, future && withoutValue(future));
-    if (key === this.records.result?.key)
-      this.cancelledAtMs = future && cancellationIn(future)?.cancelledAtMs;
+    if (key === this.records.result?.key) this.#noteResult(future);
     if (future === undefined) this.#recordSizes.delete(key);
     else this.#recordSizes.set(key, recordSizeOf(future));
   }
@@ -87,11 +91,16 @@ export class IndexedRun {
   /** Adds what the value says of a record that was first listed without it. */
   measureRecord(future: Future): void {
     const { key, revision } = this.records.result ?? {};
-    if (future.key === key && future.revision === revision)
-      this.cancelledAtMs = cancellationIn(future)?.cancelledAtMs;
+    if (future.key === key && future.revision === revision) this.#noteResult(future);
     const listedSize = this.#recordSizes.get(future.key);
     if (listedSize !== undefined)
       this.#recordSizes.set(future.key, Math.max(listedSize, recordSizeOf(future)));
+  }
+
+  #noteResult(future: Future | undefined): void {
+    this.cancelledAtMs = future && cancellationIn(future)?.cancelledAtMs;
+    this.hasSucceeded =
+      String.fromCharCode(...(future?.value?.subarray(0, success.length) ?? [])) === success;
   }
 
   /** Adds an order, or an order's result, to the totals. */
@@ -124,13 +133,6 @@ export class RunIndex {
 
   all(): readonly IndexedRun[] {
     return [...this.#runs.values()];
-  }
-
-  hasRunEndedSince(plan: string, revision: number): boolean {
-    return this.all().some(
-      ({ id, records: { result } }) =>
-        isSettled(result) && result.revision > revision && result.key === planResultKey(plan, id),
-    );
   }
 
   dropEmpty(): void {

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import type { Change, Future } from '../../../protocol/index.ts';
-import { parsePlanKey, runRecordsPattern } from '../../../protocol/keys/index.ts';
+import { runRecordsPattern } from '../../../protocol/keys/index.ts';
 import { parseTurnKey, turnPatterns } from '../../../protocol/waiting/index.ts';
 import {
   ordersOfRunPattern,
@@ -93,11 +93,13 @@ export class RunLoader {
     return !notLoadedYet.some((id) => this.index.get(id)?.isInProgress === true);
   }
 
-  /** Whether `runs` has every run of the plan that is in progress or has open orders. */
-  hasAllRunsOf(plan: string): boolean {
-    const isOfPlan = (id: string | undefined): boolean =>
-      id !== undefined && parsePlanKey(this.index.get(id)?.records.run?.key ?? '')?.plan === plan;
-    return this.#hasSurveyed && !isOfPlan(this.#loading?.id) && ![...this.#idsToLoad].some(isOfPlan);
+  /** Whether `runs` has every run that is in progress or has open orders, except new ones that were started after this revision. */
+  hasAllRunsUpTo(revision: number): boolean {
+    const isNeeded = (id: string | undefined): boolean => {
+      const entry = this.index.get(id ?? '');
+      return hasStarted(entry) || (entry?.records.run?.revision ?? Infinity) <= revision;
+    };
+    return this.#hasSurveyed && !isNeeded(this.#loading?.id) && ![...this.#idsToLoad].some(isNeeded);
   }
 
   /** Whether the run is in memory, or will be. */

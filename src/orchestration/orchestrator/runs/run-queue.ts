@@ -6,7 +6,7 @@
  * | `waiting` | is new, back from an approval, or behind a  | none, `rejoined`, `waiting` or       | `next`, `aside`, `ended`            |
  * |           | rival. It gives orders only for a repair    | `partly_waiting`                     |                                     |
  * | `next`    | has no rival ahead, and is checked for      | as before: only this leader knows    | `going`, `waiting`, `aside`,        |
- * |           | nodes that others have left half-way        | the state, and another checks again  | `ended`                             |
+ * |           | half-way nodes and for newer runs' work     | the state, and another checks again  | `ended`                             |
  * | `going`   | gives orders; with `stoppedFor`, only those | `going`; or none or `aside`, if it   | `waiting`, `aside`, `ended`         |
  * |           | of its cleanups                             | has given an order since             |                                     |
  * | `aside`   | only waits for an approval, and is not      | `aside`                              | `waiting`, `ended`                  |
@@ -17,10 +17,14 @@
  * - A run's result and its place are written on the same condition as its orders, so no outdated order can follow either.
  * - A run that stands aside gets a new rank before its next order.
  *
- * A leader without the queue may have let two rivals go. One of them then returns to `waiting`, and only finishes the nodes that it has started.
+ * A run that is `next` takes half-way nodes first (`plans/engine/half-way-first.ts`), or stops for them. It also stops if it was resumed or
+ * approved, and would undo a newer run's work (`plans/engine/newer-work.ts`).
+ *
+ * An older leader may have let two rivals go. One of them then returns to `waiting`, and only finishes the nodes that it has started.
  * Two such runs without a limit both continue, because one may hold something that the other awaits.
  */
 import assert from 'node:assert/strict';
+import { parsePlanKey } from '../../../protocol/keys/index.ts';
 import {
   areRivals,
   cleanupsMissedByCancelling,
@@ -29,17 +33,20 @@ import {
   isAtWork,
   isEnding,
   isQueued,
+  mayHaveRivals,
   placeRenewedEachMs,
   repairsFor,
   rolloutOfOrder,
+  runStateAt,
   stoppedForHalfWayNodes,
+  stoppedForNewerRun,
   stoppedResult,
+  takingFirst,
 } from '../../plans/index.ts';
 import type { Decision, LeftHalfWay, QueuePlace, RunFacts, RunRecords } from '../../plans/index.ts';
 import type { TurnQueues } from '../../waits/index.ts';
 import type { Coroutine, Driver } from '../runtime/driver.ts';
-import type { StoreClient } from '../runtime/store-client.ts';
-import { readLastRuns } from './last-runs-reader.ts';
+import type { NewerWork, RunHistory } from './run-history.ts';
 import { isSettled } from './run-index.ts';
 
 export interface Contender {
@@ -54,12 +61,11 @@ export interface Contender {
 
 export interface QueueContext {
   readonly driver: Driver;
-  readonly store: Pick<StoreClient, 'collect'>;
+  readonly history: Pick<RunHistory, 'halfWayNodesFor' | 'newerWorkFor'>;
   readonly turns: TurnQueues;
   readonly loadedRuns: () => Iterable<Contender>;
-  /** Whether `loadedRuns` has every run of the plan that is in progress or has open orders. */
-  readonly isCompleteFor: (plan: string) => boolean;
-  readonly hasRunEndedSince: (plan: string, revision: number) => boolean;
+  /** Whether `loadedRuns` has every run that could be ahead of one with this rank. */
+  readonly isCompleteUpTo: (rank: number) => boolean;
 }
 
 /** The engine's decision, and the run's new place, which must be stored first. */
@@ -107,15 +113,23 @@ interface Situation extends Request {
   readonly mayStandAside: boolean;
 }
 
-/** `rival` is undefined while runs are being loaded. */
-interface Wait {
-  readonly plan: string;
-  readonly rival: Contender | undefined;
+/** What other runs have done on a run's nodes. */
+interface Findings {
+  readonly halfWay: readonly LeftHalfWay[];
+  readonly newer: NewerWork | undefined;
 }
 
-/** What the runs before a run have left. `left` is undefined while that is being read. */
 interface Check {
-  left?: readonly LeftHalfWay[];
+  /** How many approvals the run had. */
+  readonly approvalCount: number;
+  /** Undefined while they are being read. */
+  findings?: Findings;
+}
+
+/** The cause of a stop, and the half-way nodes or the newer run that it names. */
+interface Obstacle extends Pick<QueuePlace, 'halfWay' | 'newerRun'> {
+  readonly run: string;
+  readonly stoppedFor: string;
 }
 
 const noWrites: Decision = { orders: [], ordersToEnd: [], turns: [] };
@@ -148,11 +162,49 @@ const placeBehind = (rival: Contender | undefined, { run, stored, nowMs }: Reque
   const isNew = before === undefined && stored.orders.size === 0 && rival !== undefined && run.mayStorePlace;
   const sinceMs = before?.sinceMs ?? (isNew ? stored.startedAtMs : nowMs);
   const waitedMs = (before?.waitedMs ?? 0) + Math.max(0, nowMs - sinceMs);
-  const base = { rank: rankOf(run), waitedMs, stoppedFor: before?.stoppedFor };
+  const { stoppedFor, halfWay, remainingSteps, newerRun } = before ?? {};
+  const base = { rank: rankOf(run), waitedMs, stoppedFor };
   return rival === undefined
-    ? { state: 'going', ...base }
+    ? { state: 'going', ...base, halfWay, remainingSteps, newerRun }
     : { state: 'waiting', ...base, sinceMs: nowMs, waitsForRun: idOf(rival) };
 };
+
+/** The approvals that have been answered, without those inside loops, for which a node has already entered. */
+const approvedStepsOf = ({ run, approvals }: RunFacts): readonly string[] =>
+  approvals.size === 0
+    ? []
+    : run.plan.steps.flatMap(({ name, iteration }) =>
+        iteration === undefined && approvals.has(name) ? name : [],
+      );
+
+/** Whether it has given no order since one of those approvals. */
+const isNewlyApproved = ({ records }: Contender, facts: RunFacts): boolean => {
+  const steps = new Set(approvedStepsOf(facts));
+  const revisions = records.approvals.flatMap(({ key, revision }) => {
+    const part = parsePlanKey(key);
+    return part !== undefined && 'step' in part && steps.has(part.step) ? revision : [];
+  });
+  const approvedAt = Math.max(0, ...revisions);
+  return (
+    approvedAt > 0 && [...records.orders.values()].every(({ order }) => (order?.revision ?? 0) < approvedAt)
+  );
+};
+
+const halfWayObstacle = (halfWay: readonly LeftHalfWay[]): Obstacle => ({
+  run: halfWay[0]?.run ?? '',
+  stoppedFor: stoppedForHalfWayNodes(halfWay),
+  halfWay,
+});
+
+const newerObstacle = ({ run, nodes }: NewerWork): Obstacle => ({
+  run,
+  stoppedFor: stoppedForNewerRun(run, nodes),
+  newerRun: run,
+  halfWay: undefined,
+});
+
+const mayStop = ({ place, facts, nowMs }: Situation): boolean =>
+  place.stoppedFor === undefined && !isEnding(runStateAt(facts, nowMs));
 
 const withState = (state: QueuePlace['state'], { rank, waitedMs, stoppedFor }: QueuePlace): QueuePlace => ({
   state,
@@ -163,7 +215,8 @@ const withState = (state: QueuePlace['state'], { rank, waitedMs, stoppedFor }: Q
 
 export class RunQueue {
   readonly #context: QueueContext;
-  readonly #waits = new Map<Contender, Wait>();
+  /** By run: the rival that it waits for, or undefined while runs are being loaded. */
+  readonly #waits = new Map<Contender, Contender | undefined>();
   /** Has an entry from the moment at which a run is `next`, until it waits again or stands aside. */
   readonly #checks = new WeakMap<Contender, Check>();
   readonly #moves: Readonly<Record<State, (situation: Situation) => Move>> = {
@@ -182,8 +235,8 @@ export class RunQueue {
     this.#waits.delete(run);
     if (stored.result !== undefined || !isQueued(stored.run)) return { decision: engine(stored) };
     const state = this.#stateOf(run);
-    if (isInLine(state) && !this.#context.isCompleteFor(stored.plan)) {
-      this.#waits.set(run, { plan: stored.plan, rival: undefined });
+    if (isInLine(state) && mayHaveRivals(stored.run) && !this.#context.isCompleteUpTo(rankOf(run))) {
+      this.#waits.set(run, undefined);
       return undefined;
     }
     const request = { run, stored, nowMs, engine };
@@ -199,10 +252,10 @@ export class RunQueue {
   wakeReleased(nowMs: number): void {
     if (this.#waits.size === 0) return;
     const loaded = new Set(this.#context.loadedRuns());
-    for (const [run, { plan, rival }] of this.#waits) {
+    for (const [run, rival] of this.#waits) {
       const isOver =
         rival === undefined
-          ? this.#context.isCompleteFor(plan)
+          ? this.#context.isCompleteUpTo(rankOf(run))
           : !loaded.has(rival) || !this.#isAhead(rival, run, nowMs);
       if (!isOver) continue;
       this.#waits.delete(run);
@@ -238,19 +291,36 @@ export class RunQueue {
   }
 
   #whileNext(situation: Situation): Move {
-    const { stored, place, facts, decision, nowMs } = situation;
+    const { run, stored, place, facts, decision, nowMs } = situation;
     const move = this.#giveWay(situation);
     if (move !== undefined) return move;
-    const mayStop = hasLimit(facts.run) && place.stoppedFor === undefined && !isEnding(facts, nowMs);
-    const obstacles = mayStop ? this.#halfWayObstacles(situation) : [];
-    if (obstacles === undefined) return { to: 'next' };
-    if (obstacles.length > 0) return this.#stopFor(obstacles, situation);
     // A run that has never waited needs no record: its first order shows that it is going.
-    return { to: 'going', ruling: stored.place === undefined ? { decision } : { decision, place } };
+    const going: Move = {
+      to: 'going',
+      ruling: stored.place === undefined ? { decision } : { decision, place },
+    };
+    const { findings } = this.#checkOf(situation, 'next');
+    if (findings === undefined) return { to: 'next' };
+    const { newer, halfWay } = findings;
+    if ((newer === undefined && halfWay.length === 0) || !mayStop(situation)) return going;
+    if (newer !== undefined) return this.#stopFor(newerObstacle(newer), 'next', situation);
+    const first = run.mayStorePlace ? takingFirst(facts, halfWay, nowMs) : undefined;
+    if (first === undefined) return this.#stopFor(halfWayObstacle(halfWay), 'next', situation);
+    return { to: 'going', ruling: { decision: noWrites, place: { ...place, ...first } } };
   }
 
   #whileGoing(situation: Situation): Move {
-    return this.#giveWay(situation) ?? { to: 'going', ruling: { decision: situation.decision } };
+    const { decision } = situation;
+    const move = this.#giveWay(situation);
+    if (move !== undefined) return move;
+    // A run that keeps its place at an approval can still be passed by one that is no rival, or has `beside`.
+    const { findings } = this.#checkOf(situation, 'going');
+    if (findings === undefined) return { to: 'going' };
+    if (findings.newer !== undefined && mayStop(situation))
+      return this.#stopFor(newerObstacle(findings.newer), 'going', situation);
+    return decision.blockedBy === undefined
+      ? { to: 'going', ruling: { decision } }
+      : this.#stopFor(halfWayObstacle(decision.blockedBy), 'going', situation);
   }
 
   #whileAside({ place, decision, mayStandAside }: Situation): Move {
@@ -267,7 +337,7 @@ export class RunQueue {
     }
     const rival = ahead.at(-1);
     if (rival === undefined) return undefined;
-    this.#waits.set(run, { plan: facts.plan, rival });
+    this.#waits.set(run, rival);
     const hold = { run: idOf(rival), ...repairsFor(facts, this.#context.turns, new Set(ahead.map(idOf))) };
     const before = stored.place;
     const isStored =
@@ -277,15 +347,17 @@ export class RunQueue {
     return { to: 'waiting', ruling: { decision: engine({ ...facts, hold }), ...(!isStored && { place }) } };
   }
 
-  #stopFor(obstacles: readonly LeftHalfWay[], { run, stored, place, facts, nowMs, engine }: Situation): Move {
-    // A node that the run is repairing must not be left half-way too.
-    const held = { ...facts, hold: { run: obstacles[0]?.run ?? '' } };
-    if (isAtWork(held, nowMs)) return { to: 'next', ruling: { decision: engine(held) } };
-    const stoppedFor = stoppedForHalfWayNodes(obstacles);
+  #stopFor({ run: other, ...stop }: Obstacle, from: State, situation: Situation): Move {
+    const { run, stored, facts, nowMs, engine } = situation;
+    // A node that the run is working on must not be left half-way too.
+    const held = { ...facts, hold: { run: other } };
+    if (isAtWork(held, nowMs)) return { to: from, ruling: { decision: engine(held) } };
+    const place = { ...situation.place, ...stop };
     // A repair, or the steps before an approval, may have prepared something.
     if (run.mayStorePlace && cleanupsMissedByCancelling(held).length > 0)
-      return { to: 'going', ruling: { decision: noWrites, place: { ...place, stoppedFor } } };
-    return { to: 'ended', ruling: { decision: { ...noWrites, result: stoppedResult(stored, stoppedFor) } } };
+      return { to: 'going', ruling: { decision: noWrites, place } };
+    const result = stoppedResult({ ...stored, place }, stop.stoppedFor);
+    return { to: 'ended', ruling: { decision: { ...noWrites, result } } };
   }
 
   /** Whether `run` must wait for its rival. A run that is going waits for no other kind, so there is no cycle. */
@@ -315,35 +387,27 @@ export class RunQueue {
     );
   }
 
-  /**
-   * The failed runs for whose half-way nodes the run must stop. Undefined while they are being read. A run that has waited for no other was
-   * warned at its start, so it stops only for what has happened since, as while it waited for an approval.
-   */
-  #halfWayObstacles(request: Request): readonly LeftHalfWay[] | undefined {
-    const { run, stored } = request;
-    const { left } = this.#checks.get(run) ?? this.#startCheck(request);
-    const awaited = stored.place?.waitsForRun;
-    const isNews = ({ endedAtMs }: LeftHalfWay): boolean => endedAtMs >= stored.startedAtMs;
-    // A start right after a cancellation only waits until the leader has ended that run's orders, which does not count.
-    const hasWaited = awaited !== undefined && !left?.some((one) => one.run === awaited && !isNews(one));
-    return left?.filter((one) => one.outcome !== 'ok' && (hasWaited || isNews(one)));
-  }
-
-  #startCheck({ run, stored, nowMs }: Request): Check {
-    const { driver, store, loadedRuns, hasRunEndedSince } = this.#context;
-    const mustRead =
-      stored.place?.waitsForRun !== undefined ||
-      hasRunEndedSince(stored.plan, run.records.run?.revision ?? 0);
-    const check: Check = mustRead ? {} : { left: [] };
+  /** Starts a check, unless the run has had one since its last approval. */
+  #checkOf({ run, facts, nowMs }: Situation, state: 'next' | 'going'): Check {
+    const { driver, history } = this.#context;
+    const approvalCount = approvedStepsOf(facts).length;
+    const last = this.#checks.get(run);
+    if (last?.approvalCount === approvalCount) return last;
+    const check: Check = { approvalCount };
     this.#checks.set(run, check);
-    if (!mustRead) return check;
-    const stuckRuns = new Set([...loadedRuns()].filter(({ isStuck }) => isStuck).map(idOf));
+    const mayBeOld =
+      state === 'next' ? approvalCount > 0 || facts.run.resumes !== undefined : isNewlyApproved(run, facts);
+    const seeksHalfWayNodes = state === 'next' && hasLimit(facts.run);
+    let isLate = false;
     driver.spawn(
       (function* (): Coroutine {
-        check.left = yield* readLastRuns(store, stored, stuckRuns, nowMs);
-        run.wake();
+        const newer = mayBeOld ? yield* history.newerWorkFor(facts) : undefined;
+        const halfWay = seeksHalfWayNodes ? yield* history.halfWayNodesFor(facts, nowMs) : [];
+        check.findings = { newer, halfWay };
+        if (isLate) run.wake();
       })(),
     );
+    isLate = true;
     return check;
   }
 }

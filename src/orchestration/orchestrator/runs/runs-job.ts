@@ -28,6 +28,7 @@ import { ActiveRun, type DecisionInput, type RunContext } from './active-run.ts'
 import { writeAsNodes } from './node-writes.ts';
 import { RunCleaner } from './run-cleaner.ts';
 import { RunClock } from './run-clock.ts';
+import { RunHistory } from './run-history.ts';
 import { RunLoader } from './run-loader.ts';
 import { RunQueue } from './run-queue.ts';
 import { orphanedTurnCleanup, runsInAnyQueue, runsInQueue } from './run-turns.ts';
@@ -73,12 +74,14 @@ export class RunsJob implements Job {
     this.#context = context;
     this.#onRunsChanged = onRunsChanged;
     this.#clock = new RunClock(context);
+    const loadedRuns = (): Iterable<ActiveRun> => this.#loader.runs.values();
+    const history = new RunHistory({ store: context.store, index: () => this.#loader.index, loadedRuns });
     this.#queue = new RunQueue({
-      ...context,
+      driver: context.driver,
+      history,
       turns: this.#turns,
-      loadedRuns: () => this.#loader.runs.values(),
-      isCompleteFor: (plan) => this.#loader.hasAllRunsOf(plan),
-      hasRunEndedSince: (plan, revision) => this.#loader.index.hasRunEndedSince(plan, revision),
+      loadedRuns,
+      isCompleteUpTo: (revision) => this.#loader.hasAllRunsUpTo(revision),
     });
     const runContext: RunContext = {
       ...context,
@@ -100,7 +103,7 @@ export class RunsJob implements Job {
         onRunsChanged();
       },
     });
-    this.#cleaner = new RunCleaner(context, this.#loader);
+    this.#cleaner = new RunCleaner(context, this.#loader, history);
   }
 
   /** Empty until all runs in progress are loaded, so that callers draw no conclusion from a partial list. */

@@ -133,6 +133,7 @@ const stepFieldHandling: Readonly<Record<keyof Step, 'keep' | 'remove'>> = {
   always: 'keep',
   keepsOrder: 'keep',
   leavesOutFailed: 'keep',
+  listsOrder: 'keep',
   work: 'keep',
   targets: 'keep',
   require: 'keep',

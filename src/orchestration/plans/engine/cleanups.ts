@@ -13,7 +13,7 @@ import { TargetStates, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
 
 /** How the queue stops a run. */
-export const halfWayStop: Stop = { outcome: 'cancelled', reason: words.besideHalfWayNode };
+export const queueStop: Stop = { outcome: 'cancelled', reason: words.stoppedByQueue };
 
 /** How long after the plan's timeout the run ends, even if a cleanup has not finished. */
 export const cleanupTimeMs = 3_600_000;
@@ -63,7 +63,7 @@ export const wasKeptBackByQueue = (
   { hasStarted, reason }: StepState,
 ): boolean => {
   const hasWaited = place !== undefined && (place.state === 'waiting' || place.waitedMs > 0);
-  return !hasStarted && (stop === halfWayStop || (hasWaited && reason === words.windowClosed));
+  return !hasStarted && (stop === queueStop || (hasWaited && reason === words.windowClosed));
 };
 
 /**

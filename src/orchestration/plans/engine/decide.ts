@@ -9,9 +9,10 @@
  * - A rolling step takes its targets (members) down a few at a time. It sends extra orders (probes) to check that the others are healthy.
  */
 import { interruptsRelay, withdrawnResult, type Order, type OrderResult } from '../orders/order.ts';
-import type { PlanResult, Step } from '../plan.ts';
+import type { LeftHalfWay, PlanResult, Step } from '../plan.ts';
 import { cleanupTimeMs, unfinishedCleanups, wasStoppedFor } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
+import { stateWithHalfWayFirst } from './half-way-first.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
 import { queuedOrderDeadlines, resultGraceMs, withTimeInQueue } from './node-queues.ts';
 import type { QueuedOrderDeadline } from './node-queues.ts';
@@ -19,10 +20,10 @@ import { OrderBuilder, purposeOf, type NewOrder } from './order-builder.ts';
 import { preparedRun } from './prepared-run.ts';
 import { placeRenewedEachMs } from './queue-place.ts';
 import { rerunWaitChanges, type RerunWaitChange } from './rerun-waits.ts';
-import { interruptedResult, resultOf, stoppedResult } from './result.ts';
+import { interruptedResult, resultOf, resultWithAdvice, stoppedResult } from './result.ts';
 import type { UnclaimedOrder } from './rolling.ts';
 import { failsPlan, isBlockedByWindow } from './rules.ts';
-import { isInProgress, runStateAt, runStateOf, timeoutAtMs } from './run-state.ts';
+import { isInProgress, runStateOf, timeoutAtMs } from './run-state.ts';
 import type { RunState, StepState } from './step-state.ts';
 import { turnMoves, type TurnMove } from './turns.ts';
 import * as words from './words.ts';
@@ -35,6 +36,8 @@ export interface Decision {
   readonly turns: readonly TurnMove[];
   /** Orders that the orchestrator ends without waiting for their nodes. The key is the order's, not its result's. */
   readonly ordersToEnd: readonly EndedOrder[];
+  /** The half-way nodes that keep the run from continuing. The queue must stop it. */
+  readonly blockedBy?: readonly LeftHalfWay[];
   /** The approval steps that wait for answers. Absent if there are none. */
   readonly asking?: readonly Step[];
   /** Nothing is in progress but approvals outside loops. */
@@ -79,7 +82,7 @@ const memberReviewMs = 5000;
 export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decision => {
   const { result, run } = facts;
   if (result !== undefined) return cleanUpFinishedRun(facts, result);
-  const state = runStateAt(facts, nowMs);
+  const { state, untaken, isBlocked } = stateWithHalfWayFirst(facts, nowMs);
   if (state.problem !== undefined) return finishWith(resultOf(state, 'failed', state.problem));
   const stoppedFor = facts.place?.stoppedFor;
   if (stoppedFor !== undefined) {
@@ -99,7 +102,10 @@ export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decis
     return finishWith(resultOf(state, 'timed_out', timeoutCause));
   if (areAllStepsFinished && !isCutShortByWindow) {
     const failure = failureOf(state);
-    return finishWith(resultOf(state, failure === undefined ? 'ok' : 'failed', failure));
+    if (failure === undefined) return finishWith(resultOf(state, 'ok', undefined));
+    if (untaken.length === 0) return finishWith(resultOf(state, 'failed', failure));
+    // A health check fails on a node that is half-way.
+    return finishWith(resultWithAdvice(state, words.withHalfWayAdvice(failure, untaken)));
   }
   if (isWindowClosed && !currentSteps.some(isInProgress) && !waitsToCleanUp(facts, state))
     return finishWith(resultAfterWindow(facts));
@@ -107,7 +113,8 @@ export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decis
   if (nowMs >= lastMomentOf(facts, nowMs))
     return finishWith(interruptedResult(state, 'timed_out', timeoutCause));
   const decision = advanceRun(facts, state, { nowMs, leaderSinceMs });
-  return isTimedOut ? withOnlyCleanupsRunning(facts, decision, timeoutCause) : decision;
+  if (isTimedOut) return withOnlyCleanupsRunning(facts, decision, timeoutCause);
+  return isBlocked ? { ...decision, blockedBy: untaken } : decision;
 };
 
 const finishWith = (result: PlanResult): Decision => ({ orders: [], ordersToEnd: [], turns: [], result });

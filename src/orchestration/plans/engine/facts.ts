@@ -4,7 +4,7 @@
 import type { TurnQueues } from '../../waits/index.ts';
 import type { Question } from '../approvals/questions.ts';
 import type { Order } from '../orders/order.ts';
-import type { PlanResult, PlanRun } from '../plan.ts';
+import type { LeftHalfWay, PlanResult, PlanRun } from '../plan.ts';
 import type { OrderState } from './order-state.ts';
 import type { RerunWait } from './rerun-wait-record.ts';
 
@@ -35,7 +35,7 @@ export interface RunFacts {
   readonly turns?: Pick<TurnQueues, 'get'>;
   /** The nodes whose relays are disconnected. Only the orchestrator sets it, for steps that limit how many nodes may be down at once. */
   readonly offline?: ReadonlySet<string> | undefined;
-  /** Absent unless the run is in progress, and has waited in the queue or stood aside. */
+  /** Absent unless the run is in progress, and has waited in the queue, stood aside, or found half-way nodes. */
   readonly place?: QueuePlace | undefined;
   /** Set while the run waits for another. Viewers derive it from `place`, and the orchestrator from the other runs. */
   readonly hold?: Hold | undefined;
@@ -61,12 +61,20 @@ export interface QueuePlace {
   readonly orderCount?: number | undefined;
   /** The cause with which the run will fail after its cleanups. It is stored, because the rollout must not continue once they have begun. */
   readonly stoppedFor?: string | undefined;
+  /** With `stoppedFor`: the run whose work it would undo (`newer-work.ts`). */
+  readonly newerRun?: string | undefined;
+  /** With `going`: the nodes that the run takes first (`half-way-first.ts`), or for which it stops. */
+  readonly halfWay?: readonly LeftHalfWay[] | undefined;
+  /** With `halfWay`: its loops and limited steps that were unfinished. The others were on those nodes too early to count. */
+  readonly remainingSteps?: readonly string[] | undefined;
 }
 
 /** A waiting run starts no target, except those that are listed as free. */
 export interface Hold {
   /** The id of the run that it waits for. */
   readonly run: string;
+  /** Set if it only waits until it has itself taken these nodes, which `run` has left half-way. */
+  readonly halfWayNodes?: ReadonlySet<string>;
   readonly freeSteps?: ReadonlySet<string>;
   /** By step. */
   readonly freeNodes?: ReadonlyMap<string, ReadonlySet<string>>;
@@ -86,7 +94,7 @@ export interface StateFacts extends Pick<
   readonly rerunWaits?: Pick<ReadonlyMap<string, RerunWait>, 'get'>;
 }
 
-/** How the unfinished steps end: `timed_out` at the plan's timeout, and `cancelled` if the queue stops the run for a half-way node. */
+/** How the unfinished steps end: `timed_out` at the plan's timeout, and `cancelled` if the queue stops the run. */
 export interface Stop {
   readonly outcome: 'timed_out' | 'cancelled';
   readonly reason: string;

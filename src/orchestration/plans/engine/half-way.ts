@@ -123,23 +123,27 @@ export const halfWayAfter = (run: PlanRun, result: PlanResult): NonNullable<Resu
     ),
   );
 
-export interface RolledNodes {
-  /** The nodes for which this run, and no earlier one, says whether they are half-way. */
-  readonly begun: ReadonlySet<string>;
-  readonly halfWay: ReadonlySet<string>;
+/** What a run has done in a loop or a limited step, for other runs. */
+export interface RolledStep {
+  readonly step: Step;
+  /** The nodes on which this very run may have begun work. */
+  readonly begun: readonly string[];
+  readonly halfWay: readonly string[];
 }
 
-/** Where a finished run has left its nodes, for other runs. A dry run leaves none half-way. */
-export const rolledNodes = (run: PlanRun, result: PlanResult): RolledNodes => {
-  const { rolloutByStep } = rolloutsOf(run);
-  const nodesIn = (lists: readonly NodesOfStep[]): readonly string[] =>
-    lists.flatMap(([step, nodes]) => (rolloutByStep.has(step) ? nodes : []));
-  const halfWay = nodesIn(Object.entries(halfWayAfter(run, result)));
-  const begun = nodesIn([
-    ...loopEnds(run, result).map(({ loop, finished }): NodesOfStep => [loop.name, [...finished]]),
-    ...limitedStepEnds(run, result).map((end): NodesOfStep => [end.step.name, end.begun]),
+/** A dry run has none. */
+export const rolledSteps = (run: PlanRun, result: PlanResult): readonly RolledStep[] => {
+  const halfWay = new Map(Object.entries(halfWayAfter(run, result)));
+  const begun = new Map([
+    ...loopEnds(run, result).map(
+      ({ loop, finished, interrupted, failed }) => [loop, [...finished, ...interrupted, ...failed]] as const,
+    ),
+    ...limitedStepEnds(run, result).map((end) => [end.step, end.begun] as const),
   ]);
-  return { begun: new Set([...begun, ...halfWay]), halfWay: new Set(halfWay) };
+  return rolloutsOf(run).steps.flatMap((step) => {
+    const nodes = begun.get(step);
+    return nodes === undefined ? [] : { step, begun: nodes, halfWay: halfWay.get(step.name) ?? [] };
+  });
 };
 
 /** A node that a loop has to answer for, because it was left half-way there, or in an earlier loop with the same sub-plan. */

@@ -1,5 +1,5 @@
 /**
- * A run's place in the queue (`queue.ts`). A run that has neither waited nor stood aside has no record.
+ * A run's place in the queue (`queue.ts`). A run that goes at once, and finds no half-way node, has no record.
  *
  * It is stored under the question key of the run's first loop or limited step, or else of its first step with targets: only the servers can
  * write there, and it is deleted with its run. In the first format it has only `waitsForRun`, which holds back the run's loops and limited
@@ -7,13 +7,14 @@
  */
 import { orchestratorName } from '../../../protocol/events/index.ts';
 import { resolveTo, type Future, type Operation } from '../../../protocol/index.ts';
-import { object, oneOf, optional, text } from '../../../protocol/schemas/index.ts';
+import { list, object, oneOf, optional, text } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
 import type { PlanRun } from '../plan.ts';
 import { encodeValidated, integerFromZero, readJson } from '../records/json.ts';
 import { recordContentType } from '../records/orders.ts';
+import { leftHalfWaySchema } from '../records/plans.ts';
 import type { QueuePlace } from './facts.ts';
-import { hasLimit } from './queue.ts';
+import { hasLimit, nodesOfRun } from './queue.ts';
 import { rolloutsOf } from './rollouts.ts';
 
 /** A waiting run renews its record this often, and with it the deadline of its result. */
@@ -27,14 +28,26 @@ const placeFields = {
   waitsForRun: optional(text),
   orderCount: optional(integerFromZero),
   stoppedFor: optional(text),
+  newerRun: optional(text),
+  halfWay: optional(leftHalfWaySchema),
+  remainingSteps: optional(list(text)),
 };
 
-/** A leader that queues only plans with a limit would obey another run's record for ever. So that record is nested, and unseen by it. */
-const schema = object({ ...placeFields, withoutLimit: optional(object(placeFields)) });
+/**
+ * A leader obeys a record for ever if it does not queue that kind of run. So such records are nested, and unseen by it: 0.5 queues no run
+ * without a limit on one node.
+ */
+const schema = object({
+  ...placeFields,
+  withoutLimit: optional(object(placeFields)),
+  onOneNode: optional(object(placeFields)),
+});
 
 type StoredPlace = { readonly [Field in keyof QueuePlace]?: QueuePlace[Field] | undefined };
 
-type StoredRecord = StoredPlace & { readonly withoutLimit?: StoredPlace | undefined };
+type StoredRecord = StoredPlace & {
+  readonly [Kind in 'withoutLimit' | 'onOneNode']?: StoredPlace | undefined;
+};
 
 const readStored = (value: Uint8Array): RecordReadResult<StoredRecord> =>
   readJson(value, 'the place in the queue', schema);
@@ -49,7 +62,7 @@ export const readPlace = (future: Future | undefined, run: Future): QueuePlace |
     return undefined;
   const read = readStored(future.value);
   if (!read.ok) return undefined;
-  const stored = read.value.withoutLimit ?? read.value;
+  const stored = read.value.onOneNode ?? read.value.withoutLimit ?? read.value;
   const { state, rank = future.revision, waitedMs = 0, waitsForRun } = stored;
   if (state !== undefined) return { ...stored, state, rank, waitedMs };
   if (waitsForRun === undefined) return undefined;
@@ -68,7 +81,8 @@ export const placeWrite = (
   run: PlanRun,
 ): Operation => {
   const fields = place.state === 'rejoined' ? { ...place, rank: undefined } : place;
-  const stored: StoredRecord = hasLimit(run) ? fields : { withoutLimit: fields };
+  const nested = nodesOfRun(run).size === 1 ? { onOneNode: fields } : { withoutLimit: fields };
+  const stored: StoredRecord = hasLimit(run) ? fields : nested;
   return resolveTo(key, encodeValidated('place in the queue', stored, readStored), {
     contentType: recordContentType,
     supersede: true,

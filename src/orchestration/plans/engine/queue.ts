@@ -9,30 +9,32 @@ import type { PlanRun, Step } from '../plan.ts';
 import { isAdHoc } from '../runs/run-title.ts';
 import { isPlainCleanup } from './cleanups.ts';
 import type { Hold, RunFacts } from './facts.ts';
-import { rolledNodes } from './half-way.ts';
+import { rolledSteps } from './half-way.ts';
 import { preparedRun } from './prepared-run.ts';
 import { cancelledResult } from './result.ts';
 import { rolloutsOf } from './rollouts.ts';
 import { failsPlan, isLimited, isRecoveryStep } from './rules.ts';
 import { isInProgress, runStateAt } from './run-state.ts';
+import type { RunState } from './step-state.ts';
 
 interface Membership {
+  /** The steps outside loops that give real orders. A loop has its own nodes, but not a balancer on which it drains them. */
+  readonly steps: readonly Step[];
   readonly nodes: ReadonlySet<string>;
   readonly hasLimit: boolean;
-  readonly isQueued: boolean;
 }
 
 const memberships = new WeakMap<PlanRun, Membership>();
 
-const findMembership = ({ plan, noop, skip, beside }: PlanRun): Membership => {
-  if (noop || isAdHoc(plan)) return { nodes: new Set(), hasLimit: false, isQueued: false };
+const findMembership = ({ plan, noop, skip }: PlanRun): Membership => {
+  if (noop || isAdHoc(plan)) return { steps: [], nodes: new Set(), hasLimit: false };
   const skipped = new Set(skip);
   const steps = plan.steps.filter(
-    (step) => step.iteration === undefined && !step.noop && !skipped.has(step.name),
+    ({ name, iteration, targets, noop: isDryRun }) =>
+      iteration === undefined && targets.length > 0 && !isDryRun && !skipped.has(name),
   );
   const nodes = new Set(steps.flatMap(({ targets }) => targets));
-  const hasLimit = plan.steps.some(isLimited);
-  return { nodes, hasLimit, isQueued: beside !== true && nodes.size >= (hasLimit ? 1 : 2) };
+  return { steps, nodes, hasLimit: plan.steps.some(isLimited) };
 };
 
 const membershipOf = (run: PlanRun): Membership => {
@@ -41,46 +43,77 @@ const membershipOf = (run: PlanRun): Membership => {
   return membership;
 };
 
-/** The nodes that the run can share with another. A loop has its own nodes, but not a balancer on which it drains them. A dry run has none. */
+/** The nodes that the run can share with another. A dry run has none. */
 export const nodesOfRun = (run: PlanRun): ReadonlySet<string> => membershipOf(run).nodes;
 
-/** Whether the run waits for its rivals, and they for it. */
-export const isQueued = (run: PlanRun): boolean => membershipOf(run).isQueued;
+/** Whether the queue decides when the run may go. */
+export const isQueued = (run: PlanRun): boolean => run.beside !== true && nodesOfRun(run).size > 0;
 
 /** Whether its plan has a loop, or a step with a limit. */
 export const hasLimit = (run: PlanRun): boolean => membershipOf(run).hasLimit;
 
-const areSame = (one: ReadonlySet<string>, other: ReadonlySet<string>): boolean =>
-  one.size === other.size && [...one].every((node) => other.has(node));
+/** A single step without a limit has no order to protect: it works on all nodes at once, and a node does one order at a time. */
+export const mayHaveRivals = (run: PlanRun): boolean =>
+  isQueued(run) && (hasLimit(run) || membershipOf(run).steps.length > 1);
 
-/** Whether a person's start of the same plan would queue behind `other`, with which it shares one of these nodes. Undefined nodes can be any. */
-export const wouldQueueBehind = (nodes: ReadonlySet<string> | undefined, other: PlanRun): boolean =>
-  isQueued(other) && (hasLimit(other) || nodes === undefined || areSame(nodes, nodesOfRun(other)));
+const targetSets = new WeakMap<Step, ReadonlySet<string>>();
+
+export const targetSetOf = (step: Step): ReadonlySet<string> => {
+  const targets = targetSets.get(step) ?? new Set(step.targets);
+  targetSets.set(step, targets);
+  return targets;
+};
+
+const haveSameTargets = (one: Step, other: Step): boolean => {
+  const theirs = targetSetOf(other);
+  return one.targets.length === theirs.size && one.targets.every((node) => theirs.has(node));
+};
+
+/**
+ * The steps of `run` on the nodes that it is about, compared with another run of its plan. If the runs differ in their targets, an unlimited
+ * step that has the same targets in both is on a host that merely serves them, such as a controller.
+ */
+export const ownStepsOf = (run: PlanRun, other: PlanRun): readonly Step[] => {
+  const { steps } = membershipOf(run);
+  const theirs = new Map(membershipOf(other).steps.map((step) => [step.name, step]));
+  const common = steps.filter(({ name }) => theirs.has(name));
+  const same = new Set(common.filter((step) => haveSameTargets(step, theirs.get(step.name) ?? step)));
+  return same.size === common.length ? steps : steps.filter((step) => isLimited(step) || !same.has(step));
+};
+
+type Nodes = Pick<ReadonlySet<string>, 'has' | 'keys' | 'size'>;
+
+export const meet = (one: Nodes, other: Nodes): boolean => {
+  if (one.size > other.size) return meet(other, one);
+  for (const node of one.keys()) if (other.has(node)) return true;
+  return false;
+};
 
 type Identity = Pick<RunFacts, 'plan' | 'run' | 'scheduleId'>;
 
 const haveConflict = (one: Identity, other: Identity): boolean => {
+  if (one.plan !== other.plan) return meet(rolloutsOf(one.run).nodes, rolloutsOf(other.run).nodes);
   // Two schedules meet in every window, so a shared monitoring host would let one use up the other's time for ever.
   const areOfTwoSchedules =
     one.scheduleId !== undefined && other.scheduleId !== undefined && one.scheduleId !== other.scheduleId;
-  // Without a limit, a plan can still keep a group in service by the order of its steps. But runs that merely overlap may need each other.
-  if (!areOfTwoSchedules && !(hasLimit(one.run) && hasLimit(other.run)))
-    return areSame(nodesOfRun(one.run), nodesOfRun(other.run));
-  const nodesOf = ({ run }: Identity): ReadonlySet<string> =>
-    areOfTwoSchedules ? rolloutsOf(run).nodes : nodesOfRun(run);
-  const theirs = nodesOf(other);
-  return [...nodesOf(one)].some((node) => theirs.has(node));
+  if (!meet(nodesOfRun(one.run), nodesOfRun(other.run))) return false;
+  if (hasLimit(one.run) && hasLimit(other.run) && !areOfTwoSchedules) return true;
+  // Runs that only share a controller may need each other.
+  const theirs = ownStepsOf(other.run, one.run).map(targetSetOf);
+  return ownStepsOf(one.run, other.run).some((step) =>
+    theirs.some((nodes) => meet(targetSetOf(step), nodes)),
+  );
 };
 
 const rivalries = new WeakMap<PlanRun, WeakMap<PlanRun, boolean>>();
 
 /**
- * *Rivals* go one at a time. They are queued runs of one plan that:
- * - roll a common node, if different schedules have started them.
- * - otherwise share a node, if the plan has a limit, or have exactly the same nodes, and at least two, if it has none.
+ * *Rivals* go one at a time:
+ * - Runs of different plans, if they roll a common node.
+ * - Runs of one plan, if they share a node. Without a limit, and between two schedules, only `ownStepsOf` count.
  */
 export const areRivals = (one: Identity, other: Identity): boolean => {
-  if (one.plan !== other.plan || !isQueued(one.run) || !isQueued(other.run)) return false;
+  if (!mayHaveRivals(one.run) || !mayHaveRivals(other.run)) return false;
   const known = rivalries.get(one.run) ?? new WeakMap<PlanRun, boolean>();
   const answer = known.get(other.run) ?? haveConflict(one, other);
   rivalries.set(one.run, known.set(other.run, answer));
@@ -93,7 +126,7 @@ export const areRivals = (one: Identity, other: Identity): boolean => {
  */
 export const isMidway = (facts: RunFacts): boolean =>
   hasLimit(facts.run)
-    ? rolledNodes(facts.run, cancelledResult(facts, '')).halfWay.size > 0
+    ? rolledSteps(facts.run, cancelledResult(facts, '')).some(({ halfWay }) => halfWay.length > 0)
     : facts.orders.size > 0;
 
 /** Whether a waiting run has work to finish, such as a repair that sleeps before its next try. An approval outside a loop is no work. */
@@ -106,8 +139,8 @@ export const isAtWork = (facts: RunFacts, nowMs: number): boolean =>
  * Whether the run is over except for plain cleanups, or except for what the plan does after a failure that has happened, such as a refusal.
  * The plan expects those steps to run beside a half-way node.
  */
-export const isEnding = (facts: RunFacts, nowMs: number): boolean => {
-  const steps = runStateAt(facts, nowMs).currentSteps.filter(({ step }) => step.iteration === undefined);
+export const isEnding = ({ currentSteps }: RunState): boolean => {
+  const steps = currentSteps.filter(({ step }) => step.iteration === undefined);
   const hasFailed = steps.some(
     ({ step, outcome, isExcluded }) => outcome !== undefined && failsPlan(step, { outcome, isExcluded }),
   );

@@ -4,7 +4,7 @@ import { isLoop, parseStepName } from '../loops.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, Step, StepResult } from '../plan.ts';
 import { isResultTooLong } from '../records/plans.ts';
-import { halfWayStop, unfinishedCleanups } from './cleanups.ts';
+import { queueStop, unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { finalAnswers } from './final-answers.ts';
 import { isLimited, isRecoveryStep, stepsToRepeat } from './rules.ts';
@@ -43,12 +43,20 @@ export const failedResult = (facts: RunFacts, cause: string): PlanResult =>
 export const stoppedResult = (facts: RunFacts, cause: string): PlanResult => {
   const state = runStateOf(facts);
   const needless = new Set<string>();
-  for (const { step, isExcluded } of runStateOf({ ...facts, stop: halfWayStop }).currentSteps)
+  for (const { step, isExcluded } of runStateOf({ ...facts, stop: queueStop }).currentSteps)
     if (isExcluded && isRecoveryStep(step)) needless.add(step.name);
   for (const { step, hasStarted } of state.currentSteps) if (hasStarted) needless.delete(step.name);
   const missed = missedCleanups(state).filter((name) => !needless.has(name));
-  return resultOf(state, 'failed', withMissedCleanups(cause, missed));
+  const { halfWay: stoppedFor, newerRun } = facts.place ?? {};
+  const obstacle = newerRun === undefined ? stoppedFor && { stoppedFor } : { newerRun };
+  return resultWithAdvice(state, withMissedCleanups(cause, missed), obstacle);
 };
+
+export const resultWithAdvice = (
+  state: RunState,
+  cause: string,
+  obstacle: Pick<PlanResult, 'stoppedFor' | 'newerRun'> = {},
+): PlanResult => shrinkToFit({ ...resultOf(state, 'failed', cause), ...obstacle, hasAdvice: true });
 
 /** The result of a run that ends at once. Its cause names the cleanups that this prevents, unless no work has started. */
 export const interruptedResult = (

@@ -47,10 +47,15 @@ export const rolloutsOf = (run: PlanRun): Rollouts => {
   return rollouts;
 };
 
-/** The rollout to which the order belongs, if any. Probes count too. */
-export const rolloutOfOrder = (run: PlanRun, key: string): string | undefined => {
+/** The step to which the order belongs. Probes count too. */
+export const stepOfOrder = (run: PlanRun, key: string): Step | undefined => {
   const steps = stepsByName(run.plan);
   const phase = (parseOrderKey(key)?.name ?? '').replace(/\.\d+$/, '');
-  const step = steps.get(phase) ?? steps.get(phase.replace(/\.(reboot|check|probe\d+)$/, ''));
+  return steps.get(phase) ?? steps.get(phase.replace(/\.(reboot|check|probe\d+)$/, ''));
+};
+
+/** The rollout to which the order belongs, if any. */
+export const rolloutOfOrder = (run: PlanRun, key: string): string | undefined => {
+  const step = stepOfOrder(run, key);
   return step && rolloutsOf(run).rolloutByStep.get(step.iteration?.loop ?? step.name);
 };

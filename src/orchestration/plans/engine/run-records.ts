@@ -19,6 +19,7 @@ import { approvalRuleOf } from '../approvals/rule.ts';
 import { approvalBy } from '../approvals/tally.ts';
 import { callerKeyOf } from '../orders/caller-key.ts';
 import type { Plan, PlanResult, PlanRun, Step } from '../plan.ts';
+import { withListedOrder } from '../records/listed-order.ts';
 import { readPlanRun, readResultOfRun } from '../records/plans.ts';
 import { scheduleIdIn } from '../runs/run-start.ts';
 import type { Approval, QueuePlace, RunFacts } from './facts.ts';
@@ -251,7 +252,9 @@ export class RunRecords {
 
   #readRun(): RecordReadResult<PlanRun> | undefined {
     const run = this.#owningPlan?.run;
-    if (run?.state === 'resolved') this.#parsedRun ??= readPlanRun(run.value ?? noBytes);
+    if (run?.state !== 'resolved' || this.#parsedRun !== undefined) return this.#parsedRun;
+    const read = readPlanRun(run.value ?? noBytes);
+    this.#parsedRun = read.ok ? { ...read, value: withListedOrder(read.value, run.contentType) } : read;
     return this.#parsedRun;
   }
 }

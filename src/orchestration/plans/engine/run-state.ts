@@ -11,7 +11,7 @@ import { isOk, type Outcome } from '../orders/order.ts';
 import { isLoop } from '../loops.ts';
 import { isNodeWork, type Condition, type Step } from '../plan.ts';
 import { isAdHoc } from '../runs/run-title.ts';
-import { halfWayStop, stoppedBy, wasKeptBackByQueue, whySubPlanNeverStarted } from './cleanups.ts';
+import { queueStop, stoppedBy, wasKeptBackByQueue, whySubPlanNeverStarted } from './cleanups.ts';
 import type { RunFacts, StateFacts, Stop } from './facts.ts';
 import type { StatesOf } from './iteration-state.ts';
 import { excludedLoop, loopProgress } from './loop-progress.ts';
@@ -58,7 +58,7 @@ export const timeoutAtMs = ({ run, startedAtMs, place }: Clock, nowMs: number): 
   startedAtMs + run.plan.timeoutMs + (place?.waitedMs ?? 0) + Math.max(0, nowMs - (place?.sinceMs ?? nowMs));
 
 const stopAt = (facts: Clock, nowMs: number): Stop | undefined => {
-  if (facts.place?.stoppedFor !== undefined) return halfWayStop;
+  if (facts.place?.stoppedFor !== undefined) return queueStop;
   if (nowMs < timeoutAtMs(facts, nowMs)) return undefined;
   return { outcome: 'timed_out', reason: words.planTimedOut(facts.run.plan.timeoutMs) };
 };
@@ -282,7 +282,7 @@ const waitsFor = (reason: string): Gate => ({ kind: 'waits', reason, state: wait
 const queueGates = ({ hold }: StateFacts, { name, iteration, work }: Step): ((node: string) => Gate) => {
   const isFree = iteration !== undefined || work.kind === 'approve' || hold?.freeSteps?.has(name) === true;
   if (hold === undefined || isFree) return () => open;
-  const gate = waitsFor(words.waitsForRun(hold.run));
+  const gate = waitsFor(words.heldBy(hold));
   return (node) => (hold.freeNodes?.get(name)?.has(node) === true ? open : gate);
 };
 

@@ -4,12 +4,12 @@ import { isOk } from '../orders/order.ts';
 import type { PlanResult, Step, StepResult } from '../plan.ts';
 import { cancellationRecord } from '../runs/cancellation.ts';
 import type { PlanView, StepView, TargetView } from '../runs/view.ts';
-import type { RunFacts } from './facts.ts';
+import type { Hold, RunFacts } from './facts.ts';
+import { stateWithHalfWayFirst } from './half-way-first.ts';
 import { outcomeOfUnfinished, stepResult } from './result.ts';
-import { runStateAt } from './run-state.ts';
 import type { StepState } from './step-state.ts';
 import type { TargetState } from './target-state.ts';
-import { waitsForRun } from './words.ts';
+import { heldBy } from './words.ts';
 
 /** The steps of a loop's finished and queued nodes keep their states, so their views need not be built again. */
 const liveViews = new WeakMap<StepState, StepView>();
@@ -49,7 +49,7 @@ const viewOfOwnWork = (facts: RunFacts, nowMs: number): PlanView => {
   const { run } = facts;
   const record = facts.result?.isProvisional === true ? cancellationRecord(facts, nowMs) : undefined;
   const result = record ?? facts.result;
-  const { steps, problem = '' } = runStateAt(facts, nowMs);
+  const { steps, problem = '' } = stateWithHalfWayFirst(facts, nowMs).state;
   const states = new Map(steps.map((state) => [state.step.name, state]));
   if (result !== undefined) {
     const stored = new Map(result.steps.map((step) => [step.name, step]));
@@ -67,7 +67,7 @@ const viewOfOwnWork = (facts: RunFacts, nowMs: number): PlanView => {
       if (state === undefined)
         return { ...identityOf(step), status: 'waiting', reason: problem, targets: [] };
       const view = liveViews.get(state) ?? liveStepView(state);
-      if (step.iteration === undefined) return withAwaitedRun(view, facts.hold?.run);
+      if (step.iteration === undefined) return withAwaitedRun(view, facts.hold);
       liveViews.set(state, view);
       return view;
     }),
@@ -81,11 +81,11 @@ const identityOf = (step: Step): Pick<StepView, 'name' | 'isLoop' | 'iteration'>
 };
 
 /** Marks a step that would start now, but for the run ahead. */
-const withAwaitedRun = (view: StepView, id: string | undefined): StepView => {
-  if (id === undefined) return view;
-  const reason = waitsForRun(id);
+const withAwaitedRun = (view: StepView, hold: Hold | undefined): StepView => {
+  if (hold === undefined) return view;
+  const reason = heldBy(hold);
   const isHeld = view.reason === reason || view.targets.some((target) => target.reason === reason);
-  return isHeld ? { ...view, reason, waitsForRun: id } : view;
+  return isHeld ? { ...view, reason, waitsForRun: hold.run } : view;
 };
 
 /** `asks` is the prompt of an approval step that is waiting for an answer. */

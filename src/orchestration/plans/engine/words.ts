@@ -3,12 +3,15 @@
  *
  * A stored result calls such a message its cause, and a live status its reason.
  */
+import { groupBy } from '../../../lib/collections/index.ts';
 import { shortened } from '../../../lib/values/index.ts';
 import { formatDuration } from '../../../protocol/index.ts';
 import type { PlanTurn } from '../../../protocol/waiting/index.ts';
 import { nodeNamesText } from '../nodes/node-names.ts';
 import type { Order, Outcome } from '../orders/order.ts';
-import { stepsNamedBy, type Comparison, type Condition, type PlanResult, type Step } from '../plan.ts';
+import { stepsNamedBy } from '../plan.ts';
+import type { Comparison, Condition, LeftHalfWay, PlanResult, Step } from '../plan.ts';
+import type { Hold } from './facts.ts';
 
 const causeLengthMax = 500;
 
@@ -124,20 +127,34 @@ export const windowClosedTooEarly = "the run's window closed before all nodes ha
 
 export const waitsForStepOnNode = (step: string): string => `waiting for step ${step} on this node`;
 export const waitsForStep = (step: string): string => `waiting for step ${step}`;
-export const waitsForRun = (id: string): string =>
-  `waiting for run ${id}, which is ahead with this plan on the same nodes: only a run with --beside does not wait`;
+export const heldBy = ({ run, halfWayNodes }: Hold): string =>
+  halfWayNodes === undefined
+    ? `waiting for run ${run}, which is ahead on the same nodes: only a run with --beside does not wait`
+    : `waiting for ${nodeNamesText(halfWayNodes)}, which an earlier run has left half-way`;
 export const withAwaitedRun = (cause: string, id: string | undefined): string =>
   id === undefined ? cause : `${cause}: it was waiting for run ${id}`;
-export const stoppedForHalfWayNodes = (
-  runs: readonly { readonly run: string; readonly nodes: ReadonlySet<string> }[],
-): string => {
-  const left = runs.map(({ run, nodes }) => `run ${run} has left ${nodeNamesText(nodes)} half-way`);
-  return `${left.join(', and ')}, perhaps out of service, so this run stopped before it took other nodes out: put them back in service or resume that run, and then resume this one`;
+/** The advice must survive `causeLengthMax`. */
+const whoLeftWhat = (left: readonly LeftHalfWay[]): string => {
+  const sentences = [...groupBy(left, ({ run }) => run)].map(([run, steps]) => {
+    const nodes = new Set(steps.flatMap((step) => step.nodes));
+    return `run ${run} has left ${nodeNamesText(nodes)} half-way`;
+  });
+  return shortened(sentences.join(', and '), 200);
 };
-export const besideHalfWayNode = 'not started, because another run has left a node half-way';
+export const stoppedForHalfWayNodes = (left: readonly LeftHalfWay[]): string =>
+  `${whoLeftWhat(left)}, perhaps out of service, and this run would take other nodes out first: put those nodes back in service, and then resume this run`;
+export const withHalfWayAdvice = (cause: string, left: readonly LeftHalfWay[]): string =>
+  withAdvice(
+    cause,
+    `if that is because ${whoLeftWhat(left)}, put those nodes back in service, and then resume this run`,
+  );
+export const stoppedForNewerRun = (id: string, nodes: ReadonlySet<string>): string =>
+  `the newer run ${id} has already worked on ${shortened(nodeNamesText(nodes), 200)}, and this run could undo that: start a new run, or resume that one if it has failed`;
+export const stoppedByQueue = 'not started, because the run has stopped';
 export const isAtStep = (step: string): string => `at step ${step}`;
 export const leftHalfWayAt = (step: string): string => `left half-way at step ${step}`;
-const repairByHand = 'put it back in service, and start a new run';
+/** The new run stops if it cannot take the node first either (`half-way-first.ts`). */
+const repairByHand = 'put it back in service, and start a new run; resume that one if it stops for the node';
 export const noLongerSelected = (node: string, loop: string, why: string): string =>
   `an earlier run left ${node} half-way in step ${loop}, but it is no longer selected (${shortened(why, 160)}): ${repairByHand}`;
 export const selectedTooLate = (node: string, loop: string, laterLoop: string): string =>

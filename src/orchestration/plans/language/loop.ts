@@ -4,7 +4,7 @@ import type { SelectedNodes } from './nodes.ts';
 import type { Loop, SubPlan } from './outline.ts';
 import { isMap, type YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
-import { selectedBy } from './step-targets.ts';
+import { listedOrderOf, selectedBy } from './step-targets.ts';
 import { commonFieldsOf, concurrencyIn, maxFailuresOf } from './step.ts';
 
 interface LoopContext {
@@ -60,6 +60,7 @@ export const readLoop = (
       work: { kind: 'for_each', plan },
       targets: nodes,
       waitForAll: true,
+      ...listedOrderOf(selectors),
       ...limits,
       ...commonFieldsOf(step),
     },

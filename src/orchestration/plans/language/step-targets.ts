@@ -3,10 +3,12 @@ import { namesText } from '../../../lib/values/index.ts';
 import { hasOldRelay, type NodeRecords } from '../nodes/node-record.ts';
 import { nodeRecordsByName } from '../nodes/unfit-nodes.ts';
 import type { Work } from '../orders/work.ts';
+import type { Step } from '../plan.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { Interpolated } from './parts.ts';
 import type { YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
+import { isExclusion, parseItems } from './selection.ts';
 
 /** The names of the nodes that the step selects. Undefined if there is a problem, which is reported at its place in the file. */
 export const targetsOf = (
@@ -33,6 +35,16 @@ export const selectedBy = (
   }
   if (selection.warning !== undefined) part.reportWarning(selection.warning);
   return selection.nodes;
+};
+
+/** For valid selectors. The nodes of a single item are sorted by name, so only several items, or a file, list an order. */
+export const listedOrderOf = (part: YamlPart | undefined): Pick<Step, 'listsOrder'> => {
+  const selections = (part?.items() ?? []).flatMap((item) => {
+    const parsed = parseItems(selectorOf(item) ?? '');
+    return parsed.ok ? parsed.items.map(({ selection }) => selection) : [];
+  });
+  const added = selections.filter((selection) => !isExclusion(selection));
+  return added.length > 1 || added[0]?.kind === 'file' ? { listsOrder: true } : {};
 };
 
 /**

@@ -18,7 +18,7 @@ import type { YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
 import { settingsOf } from './program-settings.ts';
 import { rerunWaitWork } from './rerun-wait.ts';
-import { reportUnfitTargets, targetsOf } from './step-targets.ts';
+import { listedOrderOf, reportUnfitTargets, targetsOf } from './step-targets.ts';
 import { agentWork, applyWork, commandWork, rebootWork, restartWork, scriptWork, taskWork } from './work.ts';
 import type { Programs } from './work.ts';
 
@@ -197,6 +197,7 @@ const nodeStepFieldsOf = (
     ...(step.field('repeat_on_resume')?.flag() === true && { repeatOnResume: true }),
     ...(turn !== undefined && { turn }),
     ...(concurrency !== undefined && { concurrency }),
+    ...((concurrency ?? turn) !== undefined && listedOrderOf(step.field('targets'))),
     ...laterPhases,
     ...(maxFailures !== undefined && { maxFailures }),
     timeoutMs,

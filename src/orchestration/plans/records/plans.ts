@@ -29,6 +29,7 @@ import { compressed, decompressed, uncompressedBytesMax } from './compression.ts
 import { fromStoredPlan, toStoredPlan } from './conditions.ts';
 import { inEnvelope, openEnvelope } from './envelope.ts';
 import { integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
+import { withoutListedOrder } from './listed-order.ts';
 import { runPublication } from './publications.ts';
 import { fromStoredResumes, toStoredResumes } from './resumes.ts';
 import { signedStep } from './signed-plans.ts';
@@ -168,6 +169,8 @@ const stepResults = list(
   }),
 );
 
+export const leftHalfWaySchema = list(object({ run: text, step: text, nodes: nameList }));
+
 export const planResultSchema = object({
   outcome: oneOf(['ok', 'failed', 'cancelled', 'timed_out']),
   cause: optional(text),
@@ -175,6 +178,9 @@ export const planResultSchema = object({
   isUnfinished: flag,
   isProvisional: flag,
   cancelledAtMs: optional(integerFromZero),
+  stoppedFor: optional(leftHalfWaySchema),
+  newerRun: optional(text),
+  hasAdvice: flag,
   steps: stepResults,
   // With a loop, `steps` omits the steps inside it, and this has all steps, compressed.
   allSteps: optional(text),
@@ -203,7 +209,7 @@ const readUnwrappedRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
 
 /** Rewrites the plan's conditions and `resumes` into their stored form. `fromStoredRun` reverses this. */
 const toStoredRun = (run: PlanRun): PlanRun => {
-  const plan = toStoredPlan(run.plan);
+  const plan = toStoredPlan(withoutListedOrder(run.plan));
   return run.resumes ? { ...run, plan, resumes: toStoredResumes(run.resumes) } : { ...run, plan };
 };
 

@@ -13,7 +13,7 @@ import type { Resumes } from '../plan.ts';
 
 const changedName = '/changed';
 const duePrefix = '/due/';
-export const halfWayPrefix = '/half-done/';
+const halfWayPrefix = '/half-done/';
 const recomparePrefix = '/recompare/';
 
 export const toStoredResumes = ({

@@ -2,6 +2,7 @@
 import type { Future } from '../../../protocol/index.ts';
 import { isLoop } from '../loops.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
+import { withListedOrder } from '../records/listed-order.ts';
 import { readPlanRun, readResultOfRun } from '../records/plans.ts';
 import { awaitsRecord } from './cancellation.ts';
 import { isUnmodifiedSinceFinish } from './repeat.ts';
@@ -60,7 +61,7 @@ export const resumableRun = (
     };
   if (runFuture === undefined || !isUnmodifiedSinceFinish(runFuture, resultFuture))
     return { reason: 'run_changed', problem: `run ${runId} was modified after it finished: start a new run` };
-  const { value } = parsed;
+  const value = withListedOrder(parsed.value, runFuture.contentType);
   if (value.plan.steps.length === 0)
     return {
       reason: 'nothing_to_resume',

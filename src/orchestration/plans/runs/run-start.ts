@@ -3,6 +3,7 @@ import { resolveTo, type Operation } from '../../../protocol/index.ts';
 import { planRunKey } from '../../../protocol/keys/index.ts';
 import { withCallerKey } from '../orders/caller-key.ts';
 import type { PlanRun } from '../plan.ts';
+import { listedOrderParameter } from '../records/listed-order.ts';
 import { writePlanRun } from '../records/plans.ts';
 import { recordContentType } from '../records/orders.ts';
 
@@ -18,11 +19,10 @@ export interface RunStart {
   readonly scheduleId?: string | undefined;
 }
 
-const contentTypeOf = ({ callerKey, scheduleId }: RunStart): string =>
-  withCallerKey(
-    scheduleId === undefined ? recordContentType : `${recordContentType}; schedule=${scheduleId}`,
-    callerKey,
-  );
+const contentTypeOf = ({ plan }: PlanRun, { callerKey, scheduleId }: RunStart): string => {
+  const schedule = scheduleId === undefined ? '' : `; schedule=${scheduleId}`;
+  return withCallerKey(`${recordContentType}${schedule}${listedOrderParameter(plan)}`, callerKey);
+};
 
 export const scheduleIdIn = (contentType: string): string | undefined =>
   /; schedule=(\w+)/.exec(contentType)?.[1];
@@ -33,6 +33,6 @@ export const startRunWrite = (run: PlanRun, start: RunStart): Operation => {
   return resolveTo(
     planRunKey(run.plan.name, id),
     writePlanRun(windowMs === undefined ? run : { ...run, untilMs: atMs + windowMs }),
-    { contentType: contentTypeOf(start), preconditions: { ifAbsent: true } },
+    { contentType: contentTypeOf(run, start), preconditions: { ifAbsent: true } },
   );
 };

@@ -1,6 +1,11 @@
 /** A site for several runs of one plan, with the real operations and orchestrator. */
 import { expect } from 'vitest';
-import { cancelRun, runStatus, startPlan } from '../../../../src/orchestration/operations/index.ts';
+import {
+  cancelRun,
+  resumeRun,
+  runStatus,
+  startPlan,
+} from '../../../../src/orchestration/operations/index.ts';
 import type { RunAddress } from '../../../../src/orchestration/operations/index.ts';
 import {
   approvalKey,
@@ -42,6 +47,34 @@ export class Site {
     const cluster = await PublishingCluster.begin({ servers });
     cluster.plans.nodes.behave = () => 'works';
     return new Site(cluster, { deploy, other: deploy, one: subPlan });
+  }
+
+  /** Starts another text as the plan with this name. */
+  async startText(
+    plan: string,
+    text: string,
+    request: Omit<Parameters<typeof startPlan>[1], 'plan'> = {},
+  ): Promise<RunAddress> {
+    const context = this.cluster.as('admin', { ...this.#texts, [plan]: text });
+    const { run } = await this.cluster.act(startPlan(context, { plan, ...request }));
+    await this.pass();
+    return { plan, run };
+  }
+
+  async resume(earlier: RunAddress, request: Parameters<typeof resumeRun>[2] = {}): Promise<RunAddress> {
+    const { plan, run } = await this.cluster.act(resumeRun(this.admin, earlier, request));
+    await this.pass();
+    return { plan, run };
+  }
+
+  /** Lets all its orders succeed, and returns the nodes of each round. */
+  async complete(run: RunAddress): Promise<readonly string[]> {
+    const rounds: string[] = [];
+    for (let [nodes = ''] = this.working(run); nodes !== ''; [nodes = ''] = this.working(run)) {
+      rounds.push(nodes);
+      await this.finish(run, 1);
+    }
+    return rounds;
   }
 
   get admin() {
@@ -93,12 +126,22 @@ export class Site {
     run: RunAddress,
     count: number,
     outcome: 'changed' | 'failed' | 'lost' = 'changed',
+    outputs: Readonly<Record<string, string>> = {},
+    onlyNode?: string,
   ): Promise<void> {
-    const result = textOf(writeOrderResult({ outcome, runs: [] }));
+    const resultOf = (key: string): string => {
+      const text = outputs[key.split('/')[1] ?? ''];
+      const output = text === undefined ? {} : { output: { text, bytes: text.length } };
+      return textOf(writeOrderResult({ outcome, runs: [], ...output }));
+    };
     for (let done = 0; done < count; done += 1) {
-      const orders = this.#openOrders(run);
+      const orders = this.#openOrders(run).filter(
+        (key) => onlyNode === undefined || key.split('/')[1] === onlyNode,
+      );
       expect(orders).not.toEqual([]);
-      await this.cluster.plans.write(orders.map((key) => resolveOperation(orderResultKey(key), result)));
+      await this.cluster.plans.write(
+        orders.map((key) => resolveOperation(orderResultKey(key), resultOf(key))),
+      );
       await this.pass();
     }
   }

@@ -1,6 +1,6 @@
 /** A node that was left half-way goes first in any loop that selects it. If none does, the run fails and names it. */
 import { describe, expect, test } from 'vitest';
-import { rolledNodes } from '../../../../src/orchestration/plans/engine/half-way.ts';
+import { rolledSteps } from '../../../../src/orchestration/plans/engine/half-way.ts';
 import { loop, planText, Rollout, started, step, storedRunOf, subPlan } from './support.ts';
 
 const nodes = ['a', 'b', 'c'];
@@ -211,7 +211,7 @@ describe('other runs learn from the result alone that a node is half-way', () =>
     step(name, 'a, b, c', 'concurrency: 1', ...more);
   const halfWayIn = ({ model, result }: Rollout): readonly string[] => {
     if (result === undefined) throw new Error('the run has not finished');
-    return [...rolledNodes(model.run, result).halfWay].toSorted();
+    return [...new Set(rolledSteps(model.run, result).flatMap(({ halfWay }) => halfWay))].toSorted();
   };
   const health = step('health', 'lb', 'repeat_on_resume: true');
 

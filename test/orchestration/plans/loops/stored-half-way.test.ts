@@ -7,7 +7,6 @@ import {
   type PlanResult,
   type StepResult,
 } from '../../../../src/orchestration/plans/index.ts';
-import { quickLookAt } from '../../../../src/orchestration/plans/records/rolled-nodes.ts';
 import { unclaimedOrder } from '../../../support/order-facts.ts';
 import { planOf, runOf, stepOf } from '../engine/support/plans.ts';
 import { loop, planText, started, step, subPlan, type Rollout } from './support.ts';
@@ -90,33 +89,4 @@ test('a result that is too large for its list of failed nodes still shows them a
   } as const;
   const read = readResultOfRun(run, writePlanResult({ outcome: 'failed', steps: [web] }));
   expect(read.ok && halfWayAfter(run, read.value)).toEqual({ web: targets });
-});
-
-describe('a quick look at a stored run', () => {
-  const look = (
-    outcome: PlanResult['outcome'],
-    ...steps: readonly StepResult[]
-  ): readonly string[] | undefined => quickLookAt(writePlanResult({ outcome, steps }))?.nodes;
-  const web = {
-    name: 'web',
-    outcome: 'failed',
-    cause: 'it broke',
-    done: ['a'],
-    leftOut: { b: { outcome: 'failed' } },
-  } as const;
-
-  test('finds the nodes of the steps with a limit', () => {
-    const fetch = { name: 'fetch', outcome: 'changed', done: ['lb'], leftOut: {} } as const;
-    expect(look('failed', fetch, { ...web, failed: ['b'] })).toEqual(['a', 'b']);
-    expect(look('failed', fetch, { ...web, failed: [] })).toEqual(['a']);
-    expect(look('failed', fetch, web)).toEqual(['lb', 'a', 'b']);
-  });
-
-  test('cannot tell for a result that is provisional, restored, shortened or damaged', () => {
-    const restored = { outcome: 'cancelled', cancelledAtMs: 1, isRestored: true, steps: [web] } as const;
-    expect(quickLookAt(writePlanResult(restored))).toBeUndefined();
-    expect(look('cancelled', { ...web, failed: [] })).toBeUndefined();
-    expect(look('failed', { ...web, leftOut: {} })).toBeUndefined();
-    expect(quickLookAt(Buffer.from('{"steps":1}'))).toBeUndefined();
-  });
 });

@@ -1,4 +1,4 @@
-/** Rules for several runs of one plan, broken in src/orchestration. */
+/** Rules for several runs on the same nodes, broken in src/orchestration. */
 import type { Mutation } from '../mutation.ts';
 
 const queue = 'orchestration/orchestrator/runs/run-queue.ts';
@@ -29,11 +29,43 @@ export const secondRunMutations: readonly Mutation[] = [
     relays: 'second-runs',
   },
   {
-    name: 'waiting-run-ignores-half-way-node',
-    rule: 'A run that has waited stops if the last run on one of its nodes has left that node half-way.',
+    name: 'run-ignores-half-way-node',
+    rule: 'No run takes a second node out of service while an earlier one has left a node half-way.',
     file: queue,
-    find: 'if (obstacles.length > 0)',
-    replace: 'if (obstacles.length < 0)',
+    find: 'halfWay.length === 0',
+    replace: 'halfWay.length >= 0',
+    relays: 'second-runs',
+  },
+  {
+    name: 'half-way-node-is-not-first',
+    rule: 'The other nodes wait until the run has taken the half-way one.',
+    file: 'orchestration/plans/engine/half-way-first.ts',
+    find: 'return halfWay.has(node) && (',
+    replace: 'return !halfWay.has(node) || (',
+    relays: 'second-runs',
+  },
+  {
+    name: 'repaired-node-stays-marked',
+    rule: 'The resume of a stopped run does not stop for the same node again.',
+    file: 'orchestration/plans/engine/half-way-marks.ts',
+    find: 'mark.stoppedRuns.includes(resumed)',
+    replace: 'mark.run === resumed',
+    relays: 'second-runs',
+  },
+  {
+    name: 'plans-roll-side-by-side',
+    rule: 'Runs of different plans queue if they roll a common node.',
+    file: 'orchestration/plans/engine/queue.ts',
+    find: 'return meet(rolloutsOf(one.run).nodes, rolloutsOf(other.run).nodes);',
+    replace: 'return false;',
+    relays: 'second-runs',
+  },
+  {
+    name: 'old-run-undoes-newer-one',
+    rule: 'A resumed or approved run stops if a newer one has worked on its nodes.',
+    file: queue,
+    find: 'const newer = mayBeOld ?',
+    replace: 'const newer = mayBeOld && isLate ?',
     relays: 'second-runs',
   },
   {
@@ -43,7 +75,6 @@ export const secondRunMutations: readonly Mutation[] = [
     find: 'cleanupsMissedByCancelling(held).length > 0',
     replace: 'cleanupsMissedByCancelling(held).length < 0',
     relays: 'second-runs',
-    likelySeed: 731_100_099,
   },
   {
     name: 'asking-run-leaves-its-node',
@@ -55,18 +86,18 @@ export const secondRunMutations: readonly Mutation[] = [
   },
   {
     name: 'runs-without-limit-overlap',
-    rule: 'Runs of a plan without a limit queue if they have the same nodes.',
+    rule: 'Runs of a plan without a limit queue if they share a node.',
     file: 'orchestration/plans/engine/queue.ts',
-    find: 'nodes.size >= (hasLimit ? 1 : 2)',
-    replace: 'nodes.size > 0 && hasLimit',
+    find: 'membershipOf(run).steps.length > 1',
+    replace: 'membershipOf(run).steps.length < 0',
     relays: 'second-runs',
   },
   {
     name: 'schedules-wait-for-any-node',
-    rule: 'Runs of different schedules queue only if they roll a common node.',
+    rule: 'Runs of different schedules do not queue for a host that only serves them.',
     file: 'orchestration/plans/engine/queue.ts',
-    find: 'areOfTwoSchedules ? rolloutsOf(run).nodes :',
-    replace: 'areOfTwoSchedules ? nodesOfRun(run) :',
+    find: ' && !areOfTwoSchedules)',
+    replace: ')',
     relays: 'second-runs',
   },
   {
