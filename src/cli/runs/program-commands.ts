@@ -250,6 +250,7 @@ const runScript = async (
 
 interface TaskOptions extends ProgramOptions {
   readonly params?: string;
+  readonly sensitive?: readonly string[];
   readonly modulepath?: string;
 }
 
@@ -261,12 +262,12 @@ const runTask = async (
 ): Promise<void> => {
   const { workingDirectory } = environment;
   const source = planDirectory(workingDirectory, { modulepath: options.modulepath });
-  const { params } = options;
+  const { params, sensitive = [] } = options;
   if (params !== undefined && words.length > 0)
     throw new UsageError('give the parameters either with --params or as name=VALUE, not both');
   const enteredParameters =
     params === undefined ? parseTaskArguments(words, environment) : await jsonParameters(params, environment);
-  const taskRequest = { name, typed: enteredParameters, noop: options.noop === true };
+  const taskRequest = { name, typed: enteredParameters, sensitive, noop: options.noop === true };
   await runProgram(environment, options, {
     name: 'task',
     workFor: (context, targets) => taskWorkFor({ ...context, source }, taskRequest, targets),
@@ -370,6 +371,11 @@ export const addProgramCommands = (program: Command, environment: CommandEnviron
       'name=VALUE (JSON if that fits the type, else a string), name:=JSON, or name=@FILE, which is encrypted',
     )
     .option('--params <json>', 'all parameters as a JSON object, @FILE, or - for standard input')
+    .option(
+      '--sensitive <name>',
+      'encrypt this parameter, as if the task had marked it as sensitive; can be repeated',
+      collectRepeated,
+    )
     .addOption(showSensitiveOption())
     .action((name: string, words: string[], options: TaskOptions) =>
       runTask(environment, name, words, options),

@@ -84,6 +84,18 @@ describe('a password', () => {
     },
   );
 
+  test('that is typed is encrypted with --sensitive', async () =>
+    expect(await outcomeOf(...task, 'word=hunter2', '--sensitive', 'word')).toEqual(encrypted));
+
+  test.each(['wrod', 'word=hunter2'])('is not sent with --sensitive %s', async (name) => {
+    for (const command of [task, task.with(2, 'shop::open')])
+      expect(await outcomeOf(...command, 'word=hunter2', '--sensitive', name)).toEqual({
+        code: 2,
+        isStored: false,
+        isSent: false,
+      });
+  });
+
   test("in a plan's Sensitive parameter is encrypted, also if it is typed", async () => {
     write(
       's.yaml',

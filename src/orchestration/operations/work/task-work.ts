@@ -1,6 +1,6 @@
 /** Turns a request to run a Puppet task into the work of an order. A payload is the files and secrets that are sent with it. */
 import { knownTaskOf, taskValues, taskWorkOf, valueOfText, withSecrets } from '../../plans/index.ts';
-import type { KnownTask, ParameterValue, TaskParameter, TaskWork } from '../../plans/index.ts';
+import type { KnownTask, ParameterValue, TaskFacts, TaskParameter, TaskWork } from '../../plans/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
@@ -22,6 +22,8 @@ export interface TaskRequest {
   readonly name: string;
   /** The arguments as the user entered them, by parameter name. */
   readonly typed: ReadonlyMap<string, TaskArgument>;
+  /** The parameters to treat as if the task had marked them as sensitive. */
+  readonly sensitive?: readonly string[];
   readonly noop: boolean;
 }
 
@@ -69,6 +71,21 @@ const valueOf = (parameter: TaskParameter | undefined, { value, isBare }: TaskAr
   return parameter === undefined ? value : parameter.type.ofText(value);
 };
 
+/** Whether the request asks for a parameter's encryption. */
+const secrecyIn = (
+  { typed, sensitive = [] }: TaskRequest,
+  { name: task, parameters: declared }: TaskFacts,
+): ((name: string) => boolean) => {
+  const known = [...(declared ?? typed).keys()];
+  // A misspelt name would leave the password unprotected. It is not quoted, because it could be the password itself.
+  if (!sensitive.every((name) => known.includes(name)))
+    throw new OrchestrationError(
+      'invalid_request',
+      `--sensitive needs the name of a parameter of ${task}, which has ${known.join(', ') || 'none'}`,
+    );
+  return (name) => sensitive.includes(name) || typed.get(name)?.isFromFile === true;
+};
+
 /** Validates the arguments, stores the task's files and secrets for the nodes, and returns the work. */
 export const taskWorkFor = async (
   context: OperationContext,
@@ -88,10 +105,7 @@ export const taskWorkFor = async (
       'invalid_request',
       `the task ${metadata.name} does not support --noop: its metadata has no supports_noop`,
     );
-  const { parameters, secrets } = withSecrets(
-    checked,
-    (name) => request.typed.get(name)?.isFromFile === true,
-  );
+  const { parameters, secrets } = withSecrets(checked, secrecyIn(request, metadata));
   for (const warning of warnings)
     warn(context, `${warning}. A number stays a string unless it is written as name:=4`);
   return sendPayload(context, taskWorkOf(task, parameters), { ...payload, secrets }, targets);

@@ -10,12 +10,11 @@ import {
   overtakenNodes,
   readRunFacts,
 } from '../../plans/index.ts';
-import type { LeftHalfWay, RunFacts } from '../../plans/index.ts';
+import type { LeftHalfWay, RunFacts, RunRecords } from '../../plans/index.ts';
 import { Signal } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { StoreClient } from '../runtime/store-client.ts';
 import type { IndexedRun, RunIndex } from './run-index.ts';
-import type { Contender } from './run-queue.ts';
 
 export interface NewerWork {
   readonly run: string;
@@ -25,7 +24,7 @@ export interface NewerWork {
 interface HistoryContext {
   readonly store: Pick<StoreClient, 'collect'>;
   readonly index: () => RunIndex;
-  readonly loadedRuns: () => Iterable<Contender>;
+  readonly loadedRuns: () => Iterable<{ readonly records: RunRecords; readonly isStuck: boolean }>;
 }
 
 const startOf = ({ records }: IndexedRun): number => records.run?.revision ?? 0;

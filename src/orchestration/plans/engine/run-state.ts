@@ -282,7 +282,7 @@ const waitsFor = (reason: string): Gate => ({ kind: 'waits', reason, state: wait
 const queueGates = ({ hold }: StateFacts, { name, iteration, work }: Step): ((node: string) => Gate) => {
   const isFree = iteration !== undefined || work.kind === 'approve' || hold?.freeSteps?.has(name) === true;
   if (hold === undefined || isFree) return () => open;
-  const gate = waitsFor(words.heldBy(hold));
+  const gate = waitsFor(words.heldBy(hold.run, hold.halfWayNodes));
   return (node) => (hold.freeNodes?.get(name)?.has(node) === true ? open : gate);
 };
 

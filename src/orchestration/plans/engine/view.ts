@@ -83,7 +83,7 @@ const identityOf = (step: Step): Pick<StepView, 'name' | 'isLoop' | 'iteration'>
 /** Marks a step that would start now, but for the run ahead. */
 const withAwaitedRun = (view: StepView, hold: Hold | undefined): StepView => {
   if (hold === undefined) return view;
-  const reason = heldBy(hold);
+  const reason = heldBy(hold.run, hold.halfWayNodes);
   const isHeld = view.reason === reason || view.targets.some((target) => target.reason === reason);
   return isHeld ? { ...view, reason, waitsForRun: hold.run } : view;
 };

@@ -11,7 +11,6 @@ import { nodeNamesText } from '../nodes/node-names.ts';
 import type { Order, Outcome } from '../orders/order.ts';
 import { stepsNamedBy } from '../plan.ts';
 import type { Comparison, Condition, LeftHalfWay, PlanResult, Step } from '../plan.ts';
-import type { Hold } from './facts.ts';
 
 const causeLengthMax = 500;
 
@@ -127,7 +126,7 @@ export const windowClosedTooEarly = "the run's window closed before all nodes ha
 
 export const waitsForStepOnNode = (step: string): string => `waiting for step ${step} on this node`;
 export const waitsForStep = (step: string): string => `waiting for step ${step}`;
-export const heldBy = ({ run, halfWayNodes }: Hold): string =>
+export const heldBy = (run: string, halfWayNodes: ReadonlySet<string> | undefined): string =>
   halfWayNodes === undefined
     ? `waiting for run ${run}, which is ahead on the same nodes: only a run with --beside does not wait`
     : `waiting for ${nodeNamesText(halfWayNodes)}, which an earlier run has left half-way`;

@@ -68,8 +68,7 @@ export const compilePlan = (
   // There are no errors, so all problems are warnings.
   const warnings = unique(reader.problems);
   const hazards = isStored ? [] : warnings.filter(({ isHazard }) => isHazard === true);
-  if (hazards.length > 0)
-    return { ok: false, problems: hazards.map(({ isWarning: _, ...hazard }) => hazard), wanted };
+  if (hazards.length > 0) return { ok: false, problems: hazards.map(asError), wanted };
   const { secrets } = reader;
   const { description, timeoutMs = defaultPlanTimeoutMs, file } = rootPlan;
   const plan: Plan = {
@@ -119,4 +118,9 @@ const unique = (problems: readonly PlanProblem[]): readonly PlanProblem[] => {
   return [...byText.values()].toSorted(
     (a, b) => files.indexOf(a.file) - files.indexOf(b.file) || (a.line ?? 0) - (b.line ?? 0),
   );
+};
+
+const asError = (warning: PlanProblem): PlanProblem => {
+  const { isWarning: _, ...error } = warning;
+  return error;
 };

@@ -19,7 +19,10 @@ export const listedOrderParameter = (plan: Plan): string => {
 };
 
 export const withoutListedOrder = (plan: Plan): Plan => {
-  const withoutFlag = ({ listsOrder: _, ...step }: Step): Step => step;
+  const withoutFlag = (step: Step): Step => {
+    const { listsOrder: _, ...fields } = step;
+    return fields;
+  };
   return { ...plan, steps: plan.steps.map((step) => ('listsOrder' in step ? withoutFlag(step) : step)) };
 };
 

@@ -64,18 +64,19 @@ const withoutLimitsUnlessRebooting = (step: Step): Step => {
   return reboots ? step : withLimits(step, () => undefined);
 };
 
+const standingAlone = (step: Step): Step => {
+  const { leavesOutFailed: _, ...fields } = step;
+  return { ...fields, require: [], after: [], when: [], catchErrors: false };
+};
+
 /** Builds a plan that repeats steps of an earlier run, independently of each other. `limits` override those of every step. */
 export const planOfSteps = (name: string, steps: readonly Step[], limits: WorkLimits): Plan => ({
   name,
-  steps: steps.map(({ leavesOutFailed: _, ...step }, index) =>
+  steps: steps.map((step, index) =>
     withWorkLimits(
       {
-        ...withoutLimitsUnlessRebooting(step),
+        ...standingAlone(withoutLimitsUnlessRebooting(step)),
         name: steps.length === 1 ? name : `${name}-${index + 1}`,
-        require: [],
-        after: [],
-        when: [],
-        catchErrors: false,
       },
       limits,
     ),
