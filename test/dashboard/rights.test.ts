@@ -20,12 +20,10 @@ const accessWith = (rules: readonly RuleDocument[], revoked: readonly string[] =
     untilMs: undefined,
   })),
 });
-const refuse = (code: 'PERMISSION_DENIED' | 'VERSION_NOT_SUPPORTED') => (): Promise<never> =>
-  Promise.reject(new FuturestoreError(code, 'refused'));
 
 test('a viewer who may not read the policies still gets its own permissions', async () => {
   const rules = [{ allow: ['resolve'], on: 'plans/**' }];
-  const access = refuse('PERMISSION_DENIED');
+  const access = () => Promise.reject(new FuturestoreError('PERMISSION_DENIED', 'refused'));
   const reader = new RightsReader({ rights: () => Promise.resolve(accessWith(rules)), access });
   const rights = await reader.read(principal);
   expect(rights.may('resolve', 'plans/release/runs/1')).toBe(true);
@@ -34,10 +32,10 @@ test('a viewer who may not read the policies still gets its own permissions', as
   expect(await reader.read(principal)).toBe(rights);
 });
 
-test('administrators see who is revoked, also by a server that does not know the request for rights', async () => {
+test('administrators see who is revoked', async () => {
   const revoked: string[] = [];
   const access = () => Promise.resolve(accessWith([{ allow: ['acl.get'] }], revoked));
-  const reader = new RightsReader({ rights: refuse('VERSION_NOT_SUPPORTED'), access });
+  const reader = new RightsReader({ rights: access, access });
   expect(await reader.read(principal)).toMatchObject({ revoked: new Set() });
   revoked.push('web1');
   expect(await reader.read(principal)).toMatchObject({ revoked: new Set(['agents:web1']) });

@@ -57,9 +57,15 @@ async function* subscribe(
   }
 }
 
+const openStream = (): Promise<never> =>
+  Promise.reject(new FuturestoreError('TIMED_OUT', 'the node is offline'));
+
 const connect = (onNotice: (notice: Notice) => void = () => undefined): Orchestration => {
   const state = { kind: 'connected', server: { serverName: 'one', principal: 'operators:admin' } };
-  return new Orchestration({ ...cluster.client, state, subscribe } as unknown as Client, { plans, onNotice });
+  return new Orchestration({ ...cluster.client, state, subscribe, openStream } as unknown as Client, {
+    plans,
+    onNotice,
+  });
 };
 
 beforeEach(() => {
