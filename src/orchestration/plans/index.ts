@@ -184,6 +184,7 @@ export type * from './orders/signed-text.ts';
 export { stepText, workText } from './orders/work-text.ts';
 export * from './records/choices.ts';
 export * from './records/node-records.ts';
+export { withListedOrder, withoutListedOrder } from './records/listed-order.ts';
 export { toStoredPlan } from './records/conditions.ts';
 export * from './records/orders.ts';
 export * from './records/plans.ts';

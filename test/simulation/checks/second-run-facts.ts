@@ -3,7 +3,7 @@
  * approval, and so do the cleanups. A schedule's plan has its name as the description.
  */
 import type { LeftHalfWay, PlanRun, Step } from '../../../src/orchestration/plans/index.ts';
-import { withListedOrder } from '../../../src/orchestration/plans/records/listed-order.ts';
+import { withListedOrder } from '../../../src/orchestration/plans/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
 
 export const rolledPlanName = 'rolled';

@@ -15,6 +15,7 @@ import {
   scheduleKey,
   startRunWrite,
   stateKeyOfSchedule,
+  withoutListedOrder,
   writePlanResult,
   writeSchedule,
   writeScheduleState,
@@ -22,7 +23,6 @@ import {
   type PlanRun,
   type Schedule,
 } from '../../../src/orchestration/plans/index.ts';
-import { withoutListedOrder } from '../../../src/orchestration/plans/records/listed-order.ts';
 import { otherPlanName, rolledPlanName } from '../checks/second-run-facts.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';

@@ -2,7 +2,7 @@
  * What other runs have done on a run's nodes, as the queue must know before it lets the run go. Finished runs are read from the store,
  * since they may have ended under another leader.
  */
-import { ordersOfRunPattern, parsePlanKey } from '../../../protocol/keys/index.ts';
+import { ordersOfRunPattern, parsePlanKey, resultKeyOfRun } from '../../../protocol/keys/index.ts';
 import {
   failedResult,
   HalfWayMarks,
@@ -145,7 +145,7 @@ export class RunHistory {
     const { store } = this.#context;
     const key = run.records.run?.key;
     if (key === undefined) return undefined;
-    const records = yield* store.collect([key, `${key}/result`], { values: true });
+    const records = yield* store.collect([key, resultKeyOfRun(key)], { values: true });
     const facts = unlessMalformed(() => readRunFacts(records));
     if (facts === undefined || !unlessMalformed(() => needsOrders(facts))) return facts;
     const hasOrders = run.oldestOrderAtMs !== undefined || !run.hasFinished;

@@ -29,8 +29,8 @@ interface Mark {
   readonly atMs: number;
   /** All nodes that the run rolls. Together they keep a service up. */
   readonly group: ReadonlySet<string>;
-  /** The runs that have stopped for it, as `PLAN/RUN`. */
-  readonly stoppedRuns: readonly string[];
+  /** The runs that have stopped for it. */
+  readonly stoppedRuns: readonly Pick<RunFacts, 'plan' | 'id'>[];
 }
 
 export interface Source {
@@ -92,11 +92,12 @@ export class HalfWayMarks {
   add(facts: RunFacts, source: Source): void {
     const { id, plan, run, result } = facts;
     if (rolloutsOf(run).steps.length === 0) return;
-    const resumed = `${plan}/${run.resumes?.run}`;
+    const isResumed = (other: Pick<RunFacts, 'plan' | 'id'>): boolean =>
+      other.plan === plan && other.id === run.resumes?.run;
     for (const node of this.#marks.keys())
       this.#clear(
         node,
-        (mark) => (mark.run === id && mark.plan === plan) || mark.stoppedRuns.includes(resumed),
+        (mark) => (mark.run === id && mark.plan === plan) || mark.stoppedRuns.some(isResumed),
       );
     const maySetMarks = result !== undefined && result.outcome !== 'ok';
     // Each start adds all runs in progress, and their states are costly.
@@ -135,8 +136,8 @@ export class HalfWayMarks {
         const named = this.#marks.get(node)?.filter(isNamed) ?? [];
         this.#clear(node, isNamed);
         for (const mark of named.length > 0 ? named : standIn) {
-          const earlier = mark.stoppedRuns.filter((key) => source.isStored(key.slice(key.indexOf('/') + 1)));
-          this.#set(node, { ...mark, stoppedRuns: [...earlier, `${plan}/${id}`] });
+          const earlier = mark.stoppedRuns.filter((other) => source.isStored(other.id));
+          this.#set(node, { ...mark, stoppedRuns: [...earlier, { plan, id }] });
         }
       }
   }

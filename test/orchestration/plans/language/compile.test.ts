@@ -98,6 +98,7 @@ describe('a plan', () => {
     expect(plan.steps[2]).toEqual({
       name: 'web',
       line: 16,
+      listsOrder: true,
       work: {
         kind: 'apply',
         sections: [{ kind: 'class', name: 'profile::shop', parameters: { version: '2.4' } }],
