@@ -48,8 +48,8 @@ export const secondRunMutations: readonly Mutation[] = [
     name: 'repaired-node-stays-marked',
     rule: 'The resume of a stopped run does not stop for the same node again.',
     file: 'orchestration/plans/engine/half-way-marks.ts',
-    find: 'mark.stoppedRuns.includes(resumed)',
-    replace: 'mark.run === resumed',
+    find: 'mark.stoppedRuns.some(isResumed)',
+    replace: 'mark.stoppedRuns.length < 0',
     relays: 'second-runs',
   },
   {
