@@ -32,8 +32,8 @@ export class EarlierRunChecks {
     }
   }
 
-  placed(run: Run, record: string): void {
-    run.halfWay = record.includes('"halfWay"') ? (JSON.parse(record) as Pick<Run, 'halfWay'>).halfWay : [];
+  placed(run: Run, halfWay: readonly LeftHalfWay[]): void {
+    run.halfWay = halfWay;
     this.#judgeNamedNodes(run, run.halfWay);
   }
 

@@ -2,7 +2,7 @@
  * What `lockstep`, `always` and `for_each` promise, judged by when the nodes' processes ran. Work that its run has given up, as lost, timed
  * out or cancelled, counts as ended.
  */
-import type { Plan, PlanResult, PlanRun, Step } from '../../../src/orchestration/plans/index.ts';
+import type { LeftHalfWay, Plan, PlanResult, PlanRun, Step } from '../../../src/orchestration/plans/index.ts';
 import { LoopChecks, type Judge } from './loop-checks.ts';
 import { ResumeChecks } from './resume-checks.ts';
 import { isRunning, RunLog, type LoggedOrder } from './run-log.ts';
@@ -65,6 +65,11 @@ export class KeywordChecks {
     if (shared === undefined) return;
     shared.resumes.runStarted(id, run);
     this.#runs.set(id, { ...shared, log: new RunLog(id, run) });
+  }
+
+  placed(id: string, halfWay: readonly LeftHalfWay[]): void {
+    for (const loop of this.#runs.get(id)?.loops.values() ?? [])
+      loop.mayGoFirst(halfWay.flatMap(({ nodes }) => nodes));
   }
 
   refused(id: string, step: string): void {

@@ -41,6 +41,11 @@ export class LoopChecks {
     return this.#loop.concurrency ?? 1;
   }
 
+  /** For the nodes that other runs have left half-way. `earlier-run-checks.ts` judges whether they are. */
+  mayGoFirst(nodes: readonly string[]): void {
+    for (const node of nodes) this.#known.add(node);
+  }
+
   /** The node gets its first order of the run. */
   admitted(log: RunLog, { key }: LoggedOrder): void {
     const failed = log.failedNodesOf(this.#loop);

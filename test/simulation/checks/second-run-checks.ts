@@ -15,6 +15,7 @@ import { EarlierRunChecks } from './earlier-run-checks.ts';
 import {
   areOfTwoSchedules,
   areRivals,
+  halfWayIn,
   overlap,
   rolledPlanNames,
   runOf,
@@ -75,7 +76,7 @@ export class SecondRunChecks {
     if (part?.kind === 'order_result' && hasSucceeded('enable')) this.#drainedBy.delete(part.node);
     const run = part && this.#runs.get(part.run);
     if (part === undefined || run === undefined) return;
-    if (part.kind === 'question') this.#judgePlace(run, textOf(future));
+    if (part.kind === 'question') this.#judgePlace(run, future);
     else if (part.kind === 'result') {
       const result = readPlanResult(future.value ?? new Uint8Array());
       if (run.end === undefined && result.ok) {
@@ -129,10 +130,11 @@ export class SecondRunChecks {
     }
   }
 
-  #judgePlace(run: Run, record: string): void {
+  #judgePlace(run: Run, future: Future): void {
+    const record = textOf(future);
     const { fail, operations } = this.#world;
     run.isStopped ||= record.includes('"stoppedFor"');
-    this.#earlierRuns.placed(run, record);
+    this.#earlierRuns.placed(run, halfWayIn(future));
     const awaited = this.#allRuns.get(/"waitsForRun":"([^"]+)"/.exec(record)?.[1] ?? '');
     if (awaited === undefined) return;
     if (!areRivals(run, awaited)) fail('second runs', `${run.id} waits for ${awaited.id}, which is no rival`);

@@ -94,3 +94,9 @@ export const areRivals = (one: Run, other: Run): boolean => {
   if (plain.length === 0 && !areOfTwoSchedules(one, other)) return overlap(one.nodes, other.nodes);
   return overlap(ownNodes(one, other), ownNodes(other, one));
 };
+
+/** The half-way nodes in a run's place in the queue. */
+export const halfWayIn = ({ value = new Uint8Array() }: Future): readonly LeftHalfWay[] => {
+  const record = new TextDecoder().decode(value);
+  return record.includes('"halfWay"') ? (JSON.parse(record) as Pick<Run, 'halfWay'>).halfWay : [];
+};

@@ -26,6 +26,7 @@ import type { Work, WorkObserver } from '../fleet/work.ts';
 import { mentions } from '../product-messages.ts';
 import type { ProgramWorld } from '../programs.ts';
 import type { TurnTakers } from '../turn-takers.ts';
+import { halfWayIn } from './second-run-facts.ts';
 import { KeywordChecks } from './keyword-checks.ts';
 import { RollingChecks } from './rolling-checks.ts';
 import { iterationOf, keepsToWindow, loopOf, nodesAtOnce } from './step-rules.ts';
@@ -134,6 +135,7 @@ export class WorkChecks implements WorkObserver {
       if (part?.kind === 'order_result') this.#resultStored(part.order, change.future);
       if (part?.kind === 'approval' && change.future.state === 'rejected')
         this.#keywords.refused(part.run, change.key.split('/').at(-1) ?? '');
+      if (part?.kind === 'question') this.#keywords.placed(part.run, halfWayIn(change.future));
       // A cancelled run is judged by the leader's record.
       if (part?.kind === 'result' && !awaitsRecord(change.future)) this.#endStored(part.run, change.future);
     }
