@@ -281,6 +281,8 @@ export class RunQueue {
       to === from || transitions[from].includes(to),
       `a run would go from ${from} to ${to} in the queue`,
     );
+    assert(to !== 'going' || situation.ahead.length === 0, 'a run would pass one that is ahead in the queue');
+    assert(to !== 'aside' || decision.orders.length === 0, 'a run that others may pass would give an order');
     if (to === 'waiting' || to === 'aside') this.#checks.delete(run);
     // Becoming `next` needs no write, so it continues at once.
     return to === 'next' && from !== 'next' ? this.#move(to, situation) : ruling;

@@ -13,6 +13,7 @@ import type { LeftHalfWay, PlanResult, Step } from '../plan.ts';
 import { cleanupTimeMs, unfinishedCleanups, wasStoppedFor } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { stateWithHalfWayFirst } from './half-way-first.ts';
+import { assertMayStart } from './invariants.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
 import { queuedOrderDeadlines, resultGraceMs, withTimeInQueue } from './node-queues.ts';
 import type { QueuedOrderDeadline } from './node-queues.ts';
@@ -268,7 +269,9 @@ const ordersToIssue = (
   const orders: NewOrder[] = [];
   // Orders are written sequentially. Later steps come first, so that a node that is ahead need not wait until all others have
   // started.
-  for (const { step, targets, probes = [] } of steps.toReversed()) {
+  for (const state of steps.toReversed()) {
+    const { step, targets, probes = [] } = state;
+    const starting: string[] = [];
     const builder = new OrderBuilder(facts, step, nowMs);
     const windowEndMs = windowEndOf(facts, step, steps, nowMs);
     for (const probe of probes) {
@@ -277,11 +280,13 @@ const ordersToIssue = (
     }
     for (const [index, { next: nextOrder, attempt }] of targets.list.entries()) {
       if (nextOrder === undefined) continue;
+      const node = step.targets[index] ?? '';
+      if (nextOrder.key === targets.firstOrders[index]) starting.push(node);
       if (nextOrder.atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, nextOrder.atMs);
-      else if (attempt === 0)
-        orders.push(builder.firstOrder(nextOrder, step.targets[index] ?? '', windowEndMs));
+      else if (attempt === 0) orders.push(builder.firstOrder(nextOrder, node, windowEndMs));
       else orders.push(builder.followUpOrder(nextOrder));
     }
+    if (starting.length > 0) assertMayStart(facts, state, starting);
   }
   return { orders: withTimeInQueue(facts, orders, nowMs), wakeAtMs };
 };

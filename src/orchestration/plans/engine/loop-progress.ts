@@ -5,12 +5,13 @@
  * the window has closed, because it may be out of service. Any other node must be admitted, in order. Only orders count, so that every
  * leader finds the same nodes inside, and an approval that is given in advance lets no node overtake.
  */
+import assert from 'node:assert/strict';
 import { stopOfLoop } from './cleanups.ts';
 import type { StateFacts } from './facts.ts';
 import { passedOverNodes, type PassedOver } from './passed-over.ts';
 import { iterationState, idleSteps, type IterationState, type StatesOf } from './iteration-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
-import { admissionOf } from './rules.ts';
+import { admissionOf, concurrencyOf } from './rules.ts';
 import type { LoopProgress, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
 import { countsAsFailed, TargetStates, type TargetState } from './target-state.ts';
@@ -111,6 +112,19 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   });
 
   const stop = stopOfLoop(facts, step);
+  const admit = (iteration: PreparedIteration): void => {
+    assert(
+      counts.failed <= (step.maxFailures ?? Infinity),
+      'a node would enter a loop after too many failures',
+    );
+    assert(facts.stop === undefined || step.always === true, 'a node would enter a loop of a stopped run');
+    include(iteration, stateOf(iteration));
+    assert(inside.length <= concurrencyOf(step), 'more nodes would be inside a loop than it allows');
+  };
+  assert(
+    stillQueued.every(({ halfWay }, at) => halfWay === undefined || at === 0 || stillQueued[at - 1]?.halfWay),
+    'a node would enter a loop before a half-way one',
+  );
   let blockedState: TargetState | undefined;
   for (const iteration of stillQueued) {
     // A half-way node needs no further slot, and comes before all others in the queue.
@@ -122,7 +136,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
       else if (stop !== undefined) blockedState = skippedState(stop.reason);
       else if (admission.kind === 'later') blockedState = waitingState(admission.reason);
     }
-    if (blockedState === undefined) include(iteration, stateOf(iteration));
+    if (blockedState === undefined) admit(iteration);
     else states[iteration.index] = blockedState;
   }
 

@@ -182,7 +182,11 @@ export class TargetAdmission {
     // Probe the members only once the target holds its turn, because the wait for that can be long.
     const hold = waitsForTurn ? undefined : this.#members?.holdOrAdmit(node);
     this.#running += 1;
-    assert(this.#running <= concurrencyOf(this.#step), 'more nodes would work on a step than it allows');
+    assert(this.#running <= concurrencyOf(this.#step), 'a step would admit more nodes than it allows');
+    assert(
+      failed <= (this.#step.maxFailures ?? Infinity),
+      'a step would admit a node after too many failures',
+    );
     if (hold === undefined) {
       states[index] = state;
       this.#setAdmission(admissionOf(this.#step, { running: this.#running, failed }, this.#facts.window));
