@@ -47,16 +47,17 @@ export { unknownResultProblem } from './engine/unknown-results.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
 export { isRolling } from './engine/rolling.ts';
 export {
-  areRivals,
   isMidway,
   hasLimit,
   isAtWork,
   isEnding,
   isQueued,
-  mayHaveRivals,
+  mayWaitForOthers,
+  queueTogether,
   repairsFor,
 } from './engine/queue.ts';
 export {
+  askingPlace,
   awaitedRunIn,
   placeRenewedEachMs,
   placeStepOf,

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { RunHistory } from '../../../src/orchestration/orchestrator/runs/run-history.ts';
 import { RunIndex } from '../../../src/orchestration/orchestrator/runs/run-index.ts';
-import { RunQueue, type Contender } from '../../../src/orchestration/orchestrator/runs/run-queue.ts';
+import { RunQueue, type QueuedRun } from '../../../src/orchestration/orchestrator/runs/run-queue.ts';
 import { Driver } from '../../../src/orchestration/orchestrator/runtime/driver.ts';
 import {
   awaitedRunIn,
@@ -32,7 +32,7 @@ let revision = 0;
 let runs: StoredRun[];
 let queue: RunQueue;
 
-class StoredRun implements Contender {
+class StoredRun implements QueuedRun {
   readonly records = new RunRecords();
   readonly isStuck = false;
   readonly mayStorePlace = true;
@@ -66,10 +66,11 @@ class StoredRun implements Contender {
 
   /** Its next orders, or the run that it waits for. */
   get next(): string {
-    const ruling = queue.decide(this, this.facts, nowMs, (facts) => decide(facts, nowMs));
-    return [...(ruling?.decision.orders.map(({ key }) => key) ?? []), awaitedRunIn(ruling?.place) ?? ''].join(
-      '',
-    );
+    const decided = queue.decide(this, this.facts, nowMs, (facts) => decide(facts, nowMs));
+    return [
+      ...(decided?.decision.orders.map(({ key }) => key) ?? []),
+      awaitedRunIn(decided?.place) ?? '',
+    ].join('');
   }
 
   #set(key: string, value: Uint8Array): void {

@@ -240,11 +240,11 @@ export class ActiveRun {
       if (overLimit !== undefined) return failure(`the run was refused: ${overLimit}`);
     }
 
-    const ruling = this.#context.queue.decide(this, facts, input.nowMs, (known) =>
+    const decided = this.#context.queue.decide(this, facts, input.nowMs, (known) =>
       this.#askEngine(known, input),
     );
-    if (ruling === undefined) return { writes: [] };
-    const { decision, place } = ruling;
+    if (decided === undefined) return { writes: [] };
+    const { decision, place } = decided;
     if (this.#continuesAfter(decision)) {
       const denial = this.#checkPermissionsOnce(runFuture, facts);
       if (denial !== undefined) return failure(denial);

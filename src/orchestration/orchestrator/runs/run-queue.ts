@@ -1,39 +1,41 @@
 /**
- * Lets rival runs (`plans/engine/queue.ts`) go one at a time, by rank: the revision of a run's start, or of its return from an approval.
+ * Lets runs that queue together (`plans/engine/queue.ts`) go one at a time, by rank: the revision of a run's start, or of its return from an
+ * approval.
  *
  * | State     | The run                                     | Its stored place                     | Can become                          |
  * | --------- | ------------------------------------------- | ------------------------------------ | ----------------------------------- |
- * | `waiting` | is new, back from an approval, or behind a  | none, `rejoined`, `waiting` or       | `next`, `aside`, `ended`            |
- * |           | rival. It gives orders only for a repair    | `partly_waiting`                     |                                     |
- * | `next`    | has no rival ahead, and is checked for      | as before: only this leader knows    | `going`, `waiting`, `aside`,        |
+ * | `waiting` | is new, back from an approval, or behind    | none, `rejoined`, `waiting` or       | `next`, `asking`, `ended`           |
+ * |           | another. It gives orders only for a repair  | `partly_waiting`                     |                                     |
+ * | `next`    | has no run ahead, and is checked for        | as before: only this leader knows    | `going`, `waiting`, `asking`,       |
  * |           | half-way nodes and for newer runs' work     | the state, and another checks again  | `ended`                             |
- * | `going`   | gives orders; with `stoppedFor`, only those | `going`; or none or `aside`, if it   | `waiting`, `aside`, `ended`         |
- * |           | of its cleanups                             | has given an order since             |                                     |
- * | `aside`   | only waits for an approval, and is not      | `aside`                              | `waiting`, `ended`                  |
- * |           | midway (`isMidway`)                         |                                      |                                     |
+ * | `going`   | gives orders; with `stoppedFor`, only those | `going`; or none or `askingPlace`,   | `waiting`, `asking`, `ended`        |
+ * |           | of its cleanups                             | if it has given an order since       |                                     |
+ * | `asking`  | only waits for an approval, and is not      | `askingPlace`                        | `waiting`, `ended`                  |
+ * |           | midway (`isMidway`), so others pass it      |                                      |                                     |
  *
  * The order holds even if two servers believe that they lead. A leader that knows a run's rank also knows all lower ones. It lets the run go once
- * each rival with a lower rank has ended or stands aside, and neither is undone:
+ * each run ahead has ended or is asking, and neither is undone:
  * - A run's result and its place are written on the same condition as its orders, so no outdated order can follow either.
- * - A run that stands aside gets a new rank before its next order.
+ * - An asking run gets a new rank before its next order.
  *
  * A run that is `next` takes half-way nodes first (`plans/engine/half-way-first.ts`), or stops for them. It also stops if it was resumed or
  * approved, and would undo a newer run's work (`plans/engine/newer-work.ts`).
  *
- * An older leader may have let two rivals go. One of them then returns to `waiting`, and only finishes the nodes that it has started.
- * Two such runs without a limit both continue, because one may hold something that the other awaits.
+ * An older leader may have let two such runs go. One of them then returns to `waiting`, and only finishes the nodes that it has started.
+ * Two without a limit both continue, because one may hold something that the other awaits.
  */
 import assert from 'node:assert/strict';
 import { parsePlanKey } from '../../../protocol/keys/index.ts';
 import {
-  areRivals,
+  askingPlace,
+  queueTogether,
   cleanupsMissedByCancelling,
   isMidway,
   hasLimit,
   isAtWork,
   isEnding,
   isQueued,
-  mayHaveRivals,
+  mayWaitForOthers,
   placeRenewedEachMs,
   repairsFor,
   rolloutOfOrder,
@@ -49,7 +51,7 @@ import type { Coroutine, Driver } from '../runtime/driver.ts';
 import type { NewerWork, RunHistory } from './run-history.ts';
 import { isSettled } from './run-index.ts';
 
-export interface Contender {
+export interface QueuedRun {
   readonly records: RunRecords;
   /** Its writes are refused, so it can neither continue nor end. */
   readonly isStuck: boolean;
@@ -63,54 +65,54 @@ export interface QueueContext {
   readonly driver: Driver;
   readonly history: Pick<RunHistory, 'halfWayNodesFor' | 'newerWorkFor'>;
   readonly turns: TurnQueues;
-  readonly loadedRuns: () => Iterable<Contender>;
+  readonly loadedRuns: () => Iterable<QueuedRun>;
   /** Whether `loadedRuns` has every run that could be ahead of one with this rank. */
   readonly isCompleteUpTo: (rank: number) => boolean;
 }
 
 /** The engine's decision, and the run's new place, which must be stored first. */
-export interface Ruling {
+export interface QueueDecision {
   readonly decision: Decision;
   readonly place?: QueuePlace;
 }
 
 type Engine = (facts: RunFacts) => Decision;
 
-type State = 'waiting' | 'next' | 'going' | 'aside';
+type State = 'waiting' | 'next' | 'going' | 'asking';
 
 /** The table above. A run can also remain in its state. */
 const transitions: Readonly<Record<State, readonly (State | 'ended')[]>> = {
-  waiting: ['next', 'aside', 'ended'],
-  next: ['going', 'waiting', 'aside', 'ended'],
-  going: ['waiting', 'aside', 'ended'],
-  aside: ['waiting', 'ended'],
+  waiting: ['next', 'asking', 'ended'],
+  next: ['going', 'waiting', 'asking', 'ended'],
+  going: ['waiting', 'asking', 'ended'],
+  asking: ['waiting', 'ended'],
 };
 
-/** Without a ruling, nothing is written yet. */
+/** Without `writes`, it is too early to decide. */
 interface Move {
   readonly to: State | 'ended';
-  readonly ruling?: Ruling;
+  readonly writes?: QueueDecision;
 }
 
 /** What one decision is about. */
 interface Request {
-  readonly run: Contender;
+  readonly run: QueuedRun;
   readonly stored: RunFacts;
   readonly nowMs: number;
   readonly engine: Engine;
 }
 
 interface Situation extends Request {
-  /** The rivals that the run must wait for, in the order in which they go. */
-  readonly ahead: readonly Contender[];
-  /** `waiting` if a rival is ahead, and otherwise `going`. */
+  /** The runs that the run must wait for, in the order in which they go. */
+  readonly ahead: readonly QueuedRun[];
+  /** `waiting` if a run is ahead, and otherwise `going`. */
   readonly place: QueuePlace;
   /** With that place, but without a hold. */
   readonly facts: RunFacts;
   /** What the run would do if nothing held it back. */
   readonly decision: Decision;
   /** It only waits for an approval, and no other run could take out a second node beside one of its own. */
-  readonly mayStandAside: boolean;
+  readonly mayBePassed: boolean;
 }
 
 /** What other runs have done on a run's nodes. */
@@ -134,11 +136,11 @@ interface Obstacle extends Pick<QueuePlace, 'halfWay' | 'newerRun'> {
 
 const noWrites: Decision = { orders: [], ordersToEnd: [], turns: [] };
 
-const idOf = ({ records }: Contender): string => records.identity?.id ?? '';
-const rankOf = ({ records }: Contender): number => records.place?.rank ?? records.run?.revision ?? 0;
+const idOf = ({ records }: QueuedRun): string => records.identity?.id ?? '';
+const rankOf = ({ records }: QueuedRun): number => records.place?.rank ?? records.run?.revision ?? 0;
 
 /** One write can start several runs, so the id breaks ties. */
-const hasLowerRank = (one: Contender, other: Contender): boolean =>
+const hasLowerRank = (one: QueuedRun, other: QueuedRun): boolean =>
   rankOf(one) === rankOf(other) ? idOf(one) < idOf(other) : rankOf(one) < rankOf(other);
 
 const isInLine = (state: State): boolean => state === 'waiting' || state === 'next';
@@ -150,23 +152,24 @@ const hasOpenOrders = ({ orders }: RunFacts, nowMs: number): boolean =>
       result === undefined && order !== undefined && nowMs <= order.beginByMs + order.timeoutMs,
   );
 
-const isLimitedRun = ({ records: { identity } }: Contender): boolean =>
+const isLimitedRun = ({ records: { identity } }: QueuedRun): boolean =>
   identity !== undefined && hasLimit(identity.run);
 
-const hasBegunRollout = ({ records: { identity, orders } }: Contender): boolean =>
+const hasBegunRollout = ({ records: { identity, orders } }: QueuedRun): boolean =>
   identity !== undefined && [...orders.keys()].some((key) => rolloutOfOrder(identity.run, key) !== undefined);
 
-const placeBehind = (rival: Contender | undefined, { run, stored, nowMs }: Request): QueuePlace => {
+const placeBehind = (runAhead: QueuedRun | undefined, { run, stored, nowMs }: Request): QueuePlace => {
   const before = stored.place;
   // A new run has waited since its start, even if no server was leading then.
-  const isNew = before === undefined && stored.orders.size === 0 && rival !== undefined && run.mayStorePlace;
+  const isNew =
+    before === undefined && stored.orders.size === 0 && runAhead !== undefined && run.mayStorePlace;
   const sinceMs = before?.sinceMs ?? (isNew ? stored.startedAtMs : nowMs);
   const waitedMs = (before?.waitedMs ?? 0) + Math.max(0, nowMs - sinceMs);
   const { stoppedFor, halfWay, remainingSteps, newerRun } = before ?? {};
   const base = { rank: rankOf(run), waitedMs, stoppedFor };
-  return rival === undefined
+  return runAhead === undefined
     ? { state: 'going', ...base, halfWay, remainingSteps, newerRun }
-    : { state: 'waiting', ...base, sinceMs: nowMs, waitsForRun: idOf(rival) };
+    : { state: 'waiting', ...base, sinceMs: nowMs, waitsForRun: idOf(runAhead) };
 };
 
 /** The approvals that have been answered, without those inside loops, for which a node has already entered. */
@@ -178,7 +181,7 @@ const approvedStepsOf = ({ run, approvals }: RunFacts): readonly string[] =>
       );
 
 /** Whether it has given no order since one of those approvals. */
-const isNewlyApproved = ({ records }: Contender, facts: RunFacts): boolean => {
+const isNewlyApproved = ({ records }: QueuedRun, facts: RunFacts): boolean => {
   const steps = new Set(approvedStepsOf(facts));
   const revisions = records.approvals.flatMap(({ key, revision }) => {
     const part = parsePlanKey(key);
@@ -215,15 +218,15 @@ const withState = (state: QueuePlace['state'], { rank, waitedMs, stoppedFor }: Q
 
 export class RunQueue {
   readonly #context: QueueContext;
-  /** By run: the rival that it waits for, or undefined while runs are being loaded. */
-  readonly #waits = new Map<Contender, Contender | undefined>();
-  /** Has an entry from the moment at which a run is `next`, until it waits again or stands aside. */
-  readonly #checks = new WeakMap<Contender, Check>();
+  /** By run: the run that it waits for, or undefined while runs are being loaded. */
+  readonly #waits = new Map<QueuedRun, QueuedRun | undefined>();
+  /** Has an entry from the moment at which a run is `next`, until it waits or asks again. */
+  readonly #checks = new WeakMap<QueuedRun, Check>();
   readonly #moves: Readonly<Record<State, (situation: Situation) => Move>> = {
     waiting: (situation) => this.#whileWaiting(situation),
     next: (situation) => this.#whileNext(situation),
     going: (situation) => this.#whileGoing(situation),
-    aside: (situation) => this.#whileAside(situation),
+    asking: (situation) => this.#whileAsking(situation),
   };
 
   constructor(context: QueueContext) {
@@ -231,32 +234,32 @@ export class RunQueue {
   }
 
   /** Undefined if it is too early to decide. The run is woken later. */
-  decide(run: Contender, stored: RunFacts, nowMs: number, engine: Engine): Ruling | undefined {
+  decide(run: QueuedRun, stored: RunFacts, nowMs: number, engine: Engine): QueueDecision | undefined {
     this.#waits.delete(run);
     if (stored.result !== undefined || !isQueued(stored.run)) return { decision: engine(stored) };
     const state = this.#stateOf(run);
-    if (isInLine(state) && mayHaveRivals(stored.run) && !this.#context.isCompleteUpTo(rankOf(run))) {
+    if (isInLine(state) && mayWaitForOthers(stored.run) && !this.#context.isCompleteUpTo(rankOf(run))) {
       this.#waits.set(run, undefined);
       return undefined;
     }
     const request = { run, stored, nowMs, engine };
-    const ahead = state === 'aside' ? [] : this.#rivalsAhead(request);
+    const ahead = state === 'asking' ? [] : this.#runsAhead(request);
     const place = placeBehind(ahead.at(-1), request);
     const facts = { ...stored, place, hold: undefined };
     const decision = engine(facts);
-    const mayStandAside = decision.isAtApproval === true && !isMidway(facts);
-    return this.#move(state, { ...request, ahead, place, facts, decision, mayStandAside });
+    const mayBePassed = decision.isAtApproval === true && !isMidway(facts);
+    return this.#move(state, { ...request, ahead, place, facts, decision, mayBePassed });
   }
 
   /** Call it after each round of decisions, and when runs have been loaded. */
   wakeReleased(nowMs: number): void {
     if (this.#waits.size === 0) return;
     const loaded = new Set(this.#context.loadedRuns());
-    for (const [run, rival] of this.#waits) {
+    for (const [run, other] of this.#waits) {
       const isOver =
-        rival === undefined
+        other === undefined
           ? this.#context.isCompleteUpTo(rankOf(run))
-          : !loaded.has(rival) || !this.#isAhead(rival, run, nowMs);
+          : !loaded.has(other) || !this.#isAhead(other, run, nowMs);
       if (!isOver) continue;
       this.#waits.delete(run);
       run.wake();
@@ -264,28 +267,28 @@ export class RunQueue {
   }
 
   /** For a run in progress. */
-  #stateOf(run: Contender): State {
+  #stateOf(run: QueuedRun): State {
     const { place, orders } = run.records;
     if (place === undefined ? orders.size > 0 : place.state === 'going') return 'going';
-    if (place?.state === 'aside' && orders.size > (place.orderCount ?? 0)) return 'going';
+    if (place?.state === askingPlace && orders.size > (place.orderCount ?? 0)) return 'going';
     // A run that could not store its return would never rejoin.
-    if (place?.state === 'aside' && run.mayStorePlace) return 'aside';
+    if (place?.state === askingPlace && run.mayStorePlace) return 'asking';
     return this.#checks.has(run) ? 'next' : 'waiting';
   }
 
-  #move(from: State, situation: Situation): Ruling | undefined {
+  #move(from: State, situation: Situation): QueueDecision | undefined {
     const { run, decision } = situation;
-    const { to, ruling }: Move =
-      decision.result === undefined ? this.#moves[from](situation) : { to: 'ended', ruling: { decision } };
+    const { to, writes }: Move =
+      decision.result === undefined ? this.#moves[from](situation) : { to: 'ended', writes: { decision } };
     assert(
       to === from || transitions[from].includes(to),
       `a run would go from ${from} to ${to} in the queue`,
     );
     assert(to !== 'going' || situation.ahead.length === 0, 'a run would pass one that is ahead in the queue');
-    assert(to !== 'aside' || decision.orders.length === 0, 'a run that others may pass would give an order');
-    if (to === 'waiting' || to === 'aside') this.#checks.delete(run);
+    assert(to !== 'asking' || decision.orders.length === 0, 'a run that others may pass would give an order');
+    if (to === 'waiting' || to === 'asking') this.#checks.delete(run);
     // Becoming `next` needs no write, so it continues at once.
-    return to === 'next' && from !== 'next' ? this.#move(to, situation) : ruling;
+    return to === 'next' && from !== 'next' ? this.#move(to, situation) : writes;
   }
 
   #whileWaiting(situation: Situation): Move {
@@ -299,7 +302,7 @@ export class RunQueue {
     // A run that has never waited needs no record: its first order shows that it is going.
     const going: Move = {
       to: 'going',
-      ruling: stored.place === undefined ? { decision } : { decision, place },
+      writes: stored.place === undefined ? { decision } : { decision, place },
     };
     const { findings } = this.#checkOf(situation, 'next');
     if (findings === undefined) return { to: 'next' };
@@ -308,82 +311,82 @@ export class RunQueue {
     if (newer !== undefined) return this.#stopFor(newerObstacle(newer), 'next', situation);
     const first = run.mayStorePlace ? takingFirst(facts, halfWay, nowMs) : undefined;
     if (first === undefined) return this.#stopFor(halfWayObstacle(halfWay), 'next', situation);
-    return { to: 'going', ruling: { decision: noWrites, place: { ...place, ...first } } };
+    return { to: 'going', writes: { decision: noWrites, place: { ...place, ...first } } };
   }
 
   #whileGoing(situation: Situation): Move {
     const { decision } = situation;
     const move = this.#giveWay(situation);
     if (move !== undefined) return move;
-    // A run that keeps its place at an approval can still be passed by one that is no rival, or has `beside`.
+    // A run that keeps its place at an approval can still be passed by one that does not queue with it, or has `beside`.
     const { findings } = this.#checkOf(situation, 'going');
     if (findings === undefined) return { to: 'going' };
     if (findings.newer !== undefined && mayStop(situation))
       return this.#stopFor(newerObstacle(findings.newer), 'going', situation);
     return decision.blockedBy === undefined
-      ? { to: 'going', ruling: { decision } }
+      ? { to: 'going', writes: { decision } }
       : this.#stopFor(halfWayObstacle(decision.blockedBy), 'going', situation);
   }
 
-  #whileAside({ place, decision, mayStandAside }: Situation): Move {
-    if (mayStandAside) return { to: 'aside', ruling: { decision } };
-    return { to: 'waiting', ruling: { decision: noWrites, place: withState('rejoined', place) } };
+  #whileAsking({ place, decision, mayBePassed }: Situation): Move {
+    if (mayBePassed) return { to: 'asking', writes: { decision } };
+    return { to: 'waiting', writes: { decision: noWrites, place: withState('rejoined', place) } };
   }
 
-  /** Undefined unless the run must stand aside or wait. */
+  /** Undefined unless the run must wait, or let others pass. */
   #giveWay(situation: Situation): Move | undefined {
     const { run, stored, ahead, place, facts, decision, nowMs, engine } = situation;
-    if (situation.mayStandAside) {
-      const aside = { ...withState('aside', place), orderCount: run.records.orders.size };
-      return { to: 'aside', ruling: { decision, place: aside } };
+    if (situation.mayBePassed) {
+      const asking = { ...withState(askingPlace, place), orderCount: run.records.orders.size };
+      return { to: 'asking', writes: { decision, place: asking } };
     }
-    const rival = ahead.at(-1);
-    if (rival === undefined) return undefined;
-    this.#waits.set(run, rival);
-    const hold = { run: idOf(rival), ...repairsFor(facts, this.#context.turns, new Set(ahead.map(idOf))) };
+    const runAhead = ahead.at(-1);
+    if (runAhead === undefined) return undefined;
+    this.#waits.set(run, runAhead);
+    const hold = { run: idOf(runAhead), ...repairsFor(facts, this.#context.turns, new Set(ahead.map(idOf))) };
     const before = stored.place;
     const isStored =
       before?.state === 'waiting' &&
       before.waitsForRun === hold.run &&
       nowMs < (before.sinceMs ?? nowMs) + placeRenewedEachMs;
-    return { to: 'waiting', ruling: { decision: engine({ ...facts, hold }), ...(!isStored && { place }) } };
+    return { to: 'waiting', writes: { decision: engine({ ...facts, hold }), ...(!isStored && { place }) } };
   }
 
   #stopFor({ run: other, ...stop }: Obstacle, from: State, situation: Situation): Move {
     const { run, stored, facts, nowMs, engine } = situation;
     // A node that the run is working on must not be left half-way too.
     const held = { ...facts, hold: { run: other } };
-    if (isAtWork(held, nowMs)) return { to: from, ruling: { decision: engine(held) } };
+    if (isAtWork(held, nowMs)) return { to: from, writes: { decision: engine(held) } };
     const place = { ...situation.place, ...stop };
     // A repair, or the steps before an approval, may have prepared something.
     if (run.mayStorePlace && cleanupsMissedByCancelling(held).length > 0)
-      return { to: 'going', ruling: { decision: noWrites, place } };
+      return { to: 'going', writes: { decision: noWrites, place } };
     const result = stoppedResult({ ...stored, place }, stop.stoppedFor);
-    return { to: 'ended', ruling: { decision: { ...noWrites, result } } };
+    return { to: 'ended', writes: { decision: { ...noWrites, result } } };
   }
 
-  /** Whether `run` must wait for its rival. A run that is going waits for no other kind, so there is no cycle. */
-  #isAhead(rival: Contender, run: Contender, nowMs: number): boolean {
+  /** Whether `run` must wait for `other`, with which it queues. A run that is going waits for no other kind, so there is no cycle. */
+  #isAhead(other: QueuedRun, run: QueuedRun, nowMs: number): boolean {
     const isGoing = this.#stateOf(run) === 'going';
-    if (isSettled(rival.records.result) || rival.isStuck) {
-      const facts = isGoing ? undefined : rival.records.facts;
+    if (isSettled(other.records.result) || other.isStuck) {
+      const facts = isGoing ? undefined : other.records.facts;
       return facts !== undefined && hasOpenOrders(facts, nowMs);
     }
-    const state = this.#stateOf(rival);
-    if (state !== 'going') return isInLine(state) && !isGoing && hasLowerRank(rival, run);
+    const state = this.#stateOf(other);
+    if (state !== 'going') return isInLine(state) && !isGoing && hasLowerRank(other, run);
     if (!isGoing) return true;
-    if (!isLimitedRun(run) || !isLimitedRun(rival)) return false;
-    const isRolling = hasBegunRollout(rival);
-    return isRolling === hasBegunRollout(run) ? hasLowerRank(rival, run) : isRolling;
+    if (!isLimitedRun(run) || !isLimitedRun(other)) return false;
+    const isRolling = hasBegunRollout(other);
+    return isRolling === hasBegunRollout(run) ? hasLowerRank(other, run) : isRolling;
   }
 
   /** In the order in which they go. */
-  #rivalsAhead({ run, stored, nowMs }: Request): readonly Contender[] {
+  #runsAhead({ run, stored, nowMs }: Request): readonly QueuedRun[] {
     const ahead = [...this.#context.loadedRuns()].filter((other) => {
       const identity = other === run ? undefined : other.records.identity;
-      return identity !== undefined && areRivals(stored, identity) && this.#isAhead(other, run, nowMs);
+      return identity !== undefined && queueTogether(stored, identity) && this.#isAhead(other, run, nowMs);
     });
-    const isQueuing = (one: Contender): number => Number(isInLine(this.#stateOf(one)));
+    const isQueuing = (one: QueuedRun): number => Number(isInLine(this.#stateOf(one)));
     return ahead.toSorted(
       (one, other) => isQueuing(one) - isQueuing(other) || (hasLowerRank(one, other) ? -1 : 1),
     );

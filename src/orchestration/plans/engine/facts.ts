@@ -35,7 +35,7 @@ export interface RunFacts {
   readonly turns?: Pick<TurnQueues, 'get'>;
   /** The nodes whose relays are disconnected. Only the orchestrator sets it, for steps that limit how many nodes may be down at once. */
   readonly offline?: ReadonlySet<string> | undefined;
-  /** Absent unless the run is in progress, and has waited in the queue, stood aside, or found half-way nodes. */
+  /** Absent unless the run is in progress, and has waited in the queue, been passed at an approval, or found half-way nodes. */
   readonly place?: QueuePlace | undefined;
   /** Set while the run waits for another. Viewers derive it from `place`, and the orchestrator from the other runs. */
   readonly hold?: Hold | undefined;

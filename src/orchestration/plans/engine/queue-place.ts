@@ -17,6 +17,9 @@ import type { QueuePlace } from './facts.ts';
 import { hasLimit, nodesOfRun } from './queue.ts';
 import { rolloutsOf } from './rollouts.ts';
 
+/** The stored state of a run that only waits for an approval. */
+export const askingPlace = 'aside';
+
 /** A waiting run renews its record this often, and with it the deadline of its result. */
 export const placeRenewedEachMs = 3_600_000;
 

@@ -53,7 +53,7 @@ export const isQueued = (run: PlanRun): boolean => run.beside !== true && nodesO
 export const hasLimit = (run: PlanRun): boolean => membershipOf(run).hasLimit;
 
 /** A single step without a limit has no order to protect: it works on all nodes at once, and a node does one order at a time. */
-export const mayHaveRivals = (run: PlanRun): boolean =>
+export const mayWaitForOthers = (run: PlanRun): boolean =>
   isQueued(run) && (hasLimit(run) || membershipOf(run).steps.length > 1);
 
 const targetSets = new WeakMap<Step, ReadonlySet<string>>();
@@ -105,18 +105,18 @@ const haveConflict = (one: Identity, other: Identity): boolean => {
   );
 };
 
-const rivalries = new WeakMap<PlanRun, WeakMap<PlanRun, boolean>>();
+const knownPairs = new WeakMap<PlanRun, WeakMap<PlanRun, boolean>>();
 
 /**
- * *Rivals* go one at a time:
+ * Whether the two go one at a time:
  * - Runs of different plans, if they roll a common node.
  * - Runs of one plan, if they share a node. Without a limit, and between two schedules, only `ownStepsOf` count.
  */
-export const areRivals = (one: Identity, other: Identity): boolean => {
-  if (!mayHaveRivals(one.run) || !mayHaveRivals(other.run)) return false;
-  const known = rivalries.get(one.run) ?? new WeakMap<PlanRun, boolean>();
+export const queueTogether = (one: Identity, other: Identity): boolean => {
+  if (!mayWaitForOthers(one.run) || !mayWaitForOthers(other.run)) return false;
+  const known = knownPairs.get(one.run) ?? new WeakMap<PlanRun, boolean>();
   const answer = known.get(other.run) ?? haveConflict(one, other);
-  rivalries.set(one.run, known.set(other.run, answer));
+  knownPairs.set(one.run, known.set(other.run, answer));
   return answer;
 };
 

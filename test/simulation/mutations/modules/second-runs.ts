@@ -17,7 +17,7 @@ export const secondRunMutations: readonly Mutation[] = [
     rule: 'A run never passes an older one that is itself waiting.',
     file: queue,
     find: 'return isInLine(state) && !isGoing &&',
-    replace: 'return isInLine(state) && rival.records.place === undefined && !isGoing &&',
+    replace: 'return isInLine(state) && other.records.place === undefined && !isGoing &&',
     relays: 'second-runs',
   },
   {
@@ -112,8 +112,8 @@ export const secondRunMutations: readonly Mutation[] = [
     name: 'second-run-waits-for-ever',
     rule: 'A run that waits for another continues when that one has ended.',
     file: queue,
-    find: ': !loaded.has(rival) || !this.#isAhead(rival, run, nowMs);',
-    replace: ': loaded.has(rival) && !loaded.has(run);',
+    find: ': !loaded.has(other) || !this.#isAhead(other, run, nowMs);',
+    replace: ': loaded.has(other) && !loaded.has(run);',
     relays: 'second-runs',
   },
 ];
