@@ -20,6 +20,7 @@ const byUrgency: readonly TargetStatus[] = [
   'lost',
   'timed_out',
   'cancelled',
+  'unknown',
   'working',
   'checking',
   'sleeping',
@@ -51,6 +52,7 @@ const statusLabels: Readonly<Record<TargetStatus, string>> = {
   cancelled: 'cancelled',
   skipped: 'skipped',
   stuck: 'stuck',
+  unknown: 'unknown',
 };
 
 /** The label for the status of a node or a step. */

@@ -36,7 +36,7 @@ const shouldList = (
   target: TargetView,
   { isPlan, wasShown }: { readonly isPlan: boolean; readonly wasShown: boolean },
 ): boolean => {
-  const isFinished = isOutcome(target.status);
+  const isFinished = isOutcome(target.status) || target.status === 'unknown';
   if (!isFinished) return false;
   // A plan's summary covers the targets without output.
   if (isPlan && outputText(target) === '') return false;
@@ -147,5 +147,6 @@ export const outputLines = (view: PlanView, options: OutputOptions): readonly st
 export const nodesDone = ({ steps }: PlanView): string => {
   const targets = steps.flatMap((step) => step.targets);
   const done = targets.filter(({ status }) => isOutcome(status) && isOk(status));
-  return `${done.length} of ${targets.length} ${targets.length === 1 ? 'node' : 'nodes'}`;
+  const count = targets.some(({ status }) => status === 'unknown') ? 'an unknown number' : done.length;
+  return `${count} of ${targets.length} ${targets.length === 1 ? 'node' : 'nodes'}`;
 };

@@ -95,7 +95,7 @@ const headlineOf = (
   if (waitLine !== undefined) return waitLine;
   const headline = `${heading} ${outcomeText[outcome]} after ${duration}`;
   const isCauseShownWithSteps =
-    outcome === 'failed' && run.plan.steps.length > 0 && result.hasAdvice !== true;
+    outcome === 'failed' && run.plan.steps.length > 0 && result.hasAdvice !== true && result.isCut !== true;
   if (cause === undefined || outcome === 'ok' || isCauseShownWithSteps) return headline;
   return `${headline}: ${escapeForTerminal(cause)}`;
 };
@@ -151,7 +151,12 @@ const writeFinishedRun = (
   }
   writeNoopReport(output, view, run);
   // Signed work cannot be resumed, because a signature is valid for only one order per node.
-  if (result.outcome !== 'ok' && result.newerRun === undefined && !run.plan.steps.some(isSigned))
+  if (
+    result.outcome !== 'ok' &&
+    result.newerRun === undefined &&
+    result.isCut !== true &&
+    !run.plan.steps.some(isSigned)
+  )
     output.write(`\nTo resume: futurestore plan resume ${escapeForTerminal(commandLineReference)}\n`);
 };
 

@@ -64,11 +64,13 @@ const namesOf = (nodes: readonly string[]): string => {
   return `${named.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 };
 
-const nodeCount = ({ done, leftOut }: StepResult): number => done.length + Object.keys(leftOut).length;
+const nodeCount = ({ done, leftOut, unlisted = 0 }: StepResult): number =>
+  done.length + Object.keys(leftOut).length + unlisted;
 
 /** A step without nodes, such as an approval, is neither changed nor unchanged, so its success is shown as 'ok'. */
 const outcomeCell = (step: StepResult): string => {
-  if (!isOk(step.outcome) || step.done.length > 0) return statusText(step.outcome);
+  if (!isOk(step.outcome) || step.done.length > 0 || step.unlisted !== undefined)
+    return statusText(step.outcome);
   return (
     toleratedText(
       step.outcome,
@@ -163,6 +165,10 @@ export const writeSummary = (
       ...(hasCauses ? [causeCell(step)] : []),
     ]),
   );
+  if (result.isCut === true)
+    output.write(
+      '\nThe outcomes of single nodes are unknown: this run was too large for a release before 0.6.\n',
+    );
   if (doneEarlier.size > 0) output.write('\nDone in an earlier run, and not repeated:\n');
   for (const [step, nodes] of doneEarlier)
     output.write(`  ${escapeForTerminal(step)}: ${namesOf([...nodes])}\n`);

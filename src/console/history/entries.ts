@@ -68,7 +68,7 @@ export interface HistoryEntry {
 
 interface HistoryNode {
   readonly node: string;
-  /** An order's outcome, or `done_earlier` in a resumed run. Absent until the run has finished. */
+  /** An order's outcome, or `done_earlier` in a resumed run, or `unknown` if a release before 0.6 has dropped it. Absent until the run has finished. */
   readonly status?: string;
   readonly cause?: string;
 }

@@ -17,6 +17,8 @@ import {
   shownCause,
   publicCause,
   triggerOf,
+  unlistedCountIn,
+  whyUnknown,
   withoutQuotedOutput,
   workText,
 } from '../../orchestration/plans/index.ts';
@@ -273,6 +275,24 @@ const regroupTargets = (
   return [...groups.values()];
 };
 
+/** For a step of a cut result, whose successful nodes all look changed, and whose other nodes have no status. */
+const withUnknownOutcomes = (step: StoredStep): StoredStep => {
+  const own = { outcome: step.status ?? '', unlisted: unlistedCountIn(step.cause) };
+  const groups = step.groups.map((group): OutcomeGroup => {
+    if (group.status !== undefined && group.status !== 'changed') return group;
+    const cause = whyUnknown(own, group.status === 'changed');
+    if (cause !== undefined) return { ...group, status: 'unknown', cause };
+    return group.status === undefined ? group : { ...group, status: 'unchanged' };
+  });
+  return { ...step, groups };
+};
+
+/** A console before 0.6 has archived cut results as they were. */
+const withoutGuesses = (details: EntryDetails): EntryDetails =>
+  details.steps.some(({ cause }) => unlistedCountIn(cause) !== undefined)
+    ? { ...details, steps: details.steps.map(withUnknownOutcomes) }
+    : details;
+
 const detailsWithResult = (details: EntryDetails, result: PlanResult): EntryDetails => {
   const stepResults = new Map(result.steps.map((step) => [step.name, step]));
   const steps = details.steps.map((step): StoredStep => {
@@ -282,7 +302,7 @@ const detailsWithResult = (details: EntryDetails, result: PlanResult): EntryDeta
     const groups = regroupTargets(step, outcomesByNode(stepResult));
     return { ...step, status: outcome, ...(cause !== undefined && { cause }), groups };
   });
-  return { ...details, steps };
+  return { ...details, steps: result.isCut === true ? steps.map(withUnknownOutcomes) : steps };
 };
 
 const withPublicCause = <Result extends NodeOutcome>(result: Result): Result =>
@@ -326,16 +346,25 @@ export const withResult = (
       ...(cause !== undefined && {
         cause: plan === undefined ? cause : shownCause(plan, publicCause(plan, cause)),
       }),
-      ...(details && {
-        failedCount: [...worstOutcomeIn(details.steps.filter(hasOrders)).values()].filter(hasFailed).length,
-      }),
+      ...(details &&
+        result.isCut !== true && {
+          failedCount: [...worstOutcomeIn(details.steps.filter(hasOrders)).values()].filter(hasFailed).length,
+        }),
     },
     details,
   };
 };
 
-/** From best to worst, starting with an unknown outcome. Any other outcome is a failure, and worse than these. */
-const nonFailureStatuses = [undefined, doneEarlier, 'skipped', 'unchanged', 'changed', 'cancelled'];
+/** From best to worst, starting with a missing outcome. Any other outcome is a failure, and worse than these. */
+const nonFailureStatuses = [
+  undefined,
+  doneEarlier,
+  'skipped',
+  'unchanged',
+  'changed',
+  'cancelled',
+  'unknown',
+];
 
 const hasFailed = ({ status }: OutcomeGroup): boolean => !nonFailureStatuses.includes(status);
 
@@ -370,15 +399,18 @@ export const shownEntry = (summary: EntrySummary): HistoryEntry => {
   return { ...rest, isPartial: isPartial(summary) };
 };
 
-export const shownDetails = (entry: HistoryEntry, details: EntryDetails = { steps: [] }): HistoryDetails => ({
-  ...entry,
-  ...(details.parameters && { parameters: details.parameters }),
-  nodes: [...worstOutcomeByNode(details)].map(([node, { nodes: _nodes, ...outcome }]) => ({
-    node,
-    ...outcome,
-  })),
-  steps: withIterationFields(details.steps).map(({ groups, ...step }) => ({
-    ...step,
-    nodes: groups.flatMap(({ nodes, ...outcome }) => nodes.map((node) => ({ node, ...outcome }))),
-  })),
-});
+export const shownDetails = (entry: HistoryEntry, stored: EntryDetails = { steps: [] }): HistoryDetails => {
+  const details = withoutGuesses(stored);
+  return {
+    ...entry,
+    ...(details.parameters && { parameters: details.parameters }),
+    nodes: [...worstOutcomeByNode(details)].map(([node, { nodes: _nodes, ...outcome }]) => ({
+      node,
+      ...outcome,
+    })),
+    steps: withIterationFields(details.steps).map(({ groups, ...step }) => ({
+      ...step,
+      nodes: groups.flatMap(({ nodes, ...outcome }) => nodes.map((node) => ({ node, ...outcome }))),
+    })),
+  };
+};

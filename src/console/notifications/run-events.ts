@@ -45,11 +45,11 @@ const failuresOf = (result: PlanResult): Failures => {
   };
 };
 
-/** Undefined if the result is unreadable, or has been replaced since the run ended. */
+/** Undefined if the result is unreadable or cut, or has been replaced since the run ended. */
 const readFailures = (resultFuture: Future | undefined, endedAtMs: number): Failures | undefined => {
   if (resultFuture?.value === undefined || resultFuture.changedAtMs !== endedAtMs) return undefined;
   const parsed = readPlanResult(resultFuture.value);
-  return parsed.ok ? failuresOf(parsed.value) : undefined;
+  return parsed.ok && parsed.value.isCut !== true ? failuresOf(parsed.value) : undefined;
 };
 
 /** For example ' in step deploy on web1, web2'. */

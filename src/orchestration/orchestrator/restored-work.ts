@@ -142,7 +142,7 @@ const cancelIfRunning = (futures: RestoredFutures, run: Future): CancelledRun | 
   const facts = readRunFacts(new Map(runFutures.map((future) => [future.key, future])));
   if (facts === undefined) return undefined;
   const result = restoredResult(facts, futures.timeMs);
-  futures.write(resolve(resultKey, writePlanResult(result)));
+  futures.write(resolve(resultKey, writePlanResult(result, facts.run.plan)));
   // Cancel the run's open orders too, because a node could start one before the restored servers cancel it.
   const { ordersToEnd: ordersToCancel } = decide({ ...facts, result }, futures.timeMs);
   for (const order of ordersToCancel)

@@ -84,7 +84,7 @@ export {
 export { listedSteps, nodePlaceholder, sharedNameOf, withLoopNode, type ListedStep } from './listed-steps.ts';
 export { concurrencyOf, dependenciesOf, isBlockedByWindow } from './engine/rules.ts';
 export { attemptOrderKey } from './engine/target-state.ts';
-export { planView } from './engine/view.ts';
+export { planView, whyUnknown } from './engine/view.ts';
 export { workLeftOf, type WorkLeft } from './engine/work-left.ts';
 export {
   causeSentence as outcomeText,
@@ -188,6 +188,8 @@ export { withListedOrder, withoutListedOrder } from './records/listed-order.ts';
 export { toStoredPlan } from './records/conditions.ts';
 export * from './records/orders.ts';
 export * from './records/plans.ts';
+export { readPlanResult, readResultOfRun, writePlanResult } from './records/results.ts';
+export { unlistedCountIn } from './records/cut-results.ts';
 export * from './records/schedules.ts';
 export * from './records/signed-work.ts';
 export type { RecordReadResult } from '../../protocol/schemas/index.ts';

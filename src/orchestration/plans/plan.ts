@@ -224,6 +224,8 @@ export interface PlanResult {
   readonly cancelledAtMs?: number;
   /** A restore has cancelled the run, and `steps` are as of the snapshot. */
   readonly isRestored?: true;
+  /** A release before 0.6 has dropped, or may have dropped, the outcomes of single targets (`records/cut-results.ts`). */
+  readonly isCut?: true;
   /** The run has stopped for these nodes. A resume says that they are back in service. */
   readonly stoppedFor?: readonly LeftHalfWay[];
   /** The run has stopped for the work of this newer run, and so would a resume. */
@@ -265,6 +267,8 @@ export interface StepResult {
   readonly failed?: readonly string[];
   /** The targets that failed or were skipped, with the cause. */
   readonly leftOut: Readonly<Record<string, Pick<OrderResult, 'outcome' | 'cause'>>>;
+  /** Only in a cut result: the number of targets that `leftOut` lacks. */
+  readonly unlisted?: number;
 }
 
 /** Which version of a published plan was started, and with which values. The run's future records the requester and the publisher. */

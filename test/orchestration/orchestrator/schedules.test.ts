@@ -27,6 +27,7 @@ import {
 import type { Future } from '../../../src/protocol/index.ts';
 import { canonicalJson, type PolicyDocument, type Revocation } from '../../../src/protocol/scopes/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
+import { cutResult } from '../plans/support/cut-result.ts';
 import { openPolicies, PlanCluster, teamPolicies, textOf } from './support/plan-cluster.ts';
 
 const minuteMs = 60_000;
@@ -440,6 +441,22 @@ describe('a schedule', () => {
     expect(cluster.nodes.orders.slice(before)).toEqual(['web3/web.1']);
     await pass(1);
     expect(cluster.nodes.orders.slice(before + 1)).toEqual(['web1/web.1', 'web2/web.1', 'web3/web.1']);
+  });
+
+  test('does not continue a run whose result an earlier release has cut', async () => {
+    await begin();
+    await addNodes('web1', 'web2', 'web3');
+    cluster.nodes.behave = (node) => (node === 'web2' ? 'works' : { outcome: 'changed', runs: [] });
+    await schedule('often', { windowMs: 20_000 });
+    await pass(1.2);
+    cluster.nodes.behave = () => ({ outcome: 'changed', runs: [] });
+    await pass(0.2);
+    const [run = expect.unreachable()] = runs();
+    const cut = textOf(cutResult(resultOf(run) as PlanResult));
+    await cluster.write([resolveOperation(resultKeyOfRun(run.key), cut, { supersede: true })]);
+    const before = cluster.nodes.orders.length;
+    await pass(1);
+    expect(cluster.nodes.orders.slice(before)).toEqual(['web1/web.1', 'web2/web.1', 'web3/web.1']);
   });
 
   test('finishes the node that is inside a loop when the window closes, cleans up, and continues the next time', async () => {

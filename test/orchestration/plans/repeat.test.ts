@@ -42,6 +42,7 @@ const repeated = ({ run = {}, runRevision = 1, resultBy = orchestratorName, end,
     },
     'web1',
   );
+  if (step === 'unknown') return step;
   return step && `${step.targets.join()}: ${stepText(step)}`;
 };
 

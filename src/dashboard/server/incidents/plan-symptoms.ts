@@ -21,7 +21,7 @@ import type { RunningPlan } from './incidents.ts';
 import type { Symptom } from './symptom.ts';
 import { nameRangesText } from './texts.ts';
 import { turnSubject } from './turn-symptoms.ts';
-import { unfinishedNodesOf, unresolvedFailedRuns } from './unresolved-runs.ts';
+import { mayHideFailures, unfinishedNodesOf, unresolvedFailedRuns } from './unresolved-runs.ts';
 
 type Inputs = Pick<Snapshot, 'facts' | 'plans' | 'offers'>;
 
@@ -95,7 +95,7 @@ const failedRunSymptom = (run: RunState, { offers, facts: siteFacts }: Inputs): 
   const { plan, endedAtMs, result } = run.facts;
   const { failed, lost, skipped } = unfinishedNodesOf(run);
   /** The maintenance window closed before the run finished, but no node failed. */
-  const onlyMissedWindow = result?.isUnfinished === true && failed.length === 0;
+  const onlyMissedWindow = result?.isUnfinished === true && failed.length === 0 && !mayHideFailures(run);
   const cause = publicCause(run.facts.run.plan, result?.cause ?? '');
   const outcomeText = run.status === 'timed_out' ? 'timed out' : 'failed';
   // The headline of an ad hoc command names the failed nodes instead of the plan.

@@ -90,9 +90,14 @@ export const unfinishedNodesOf = (run: RunState): UnfinishedNodes => {
   return { failed: [...failed], lost: [...lost], skipped: [...skipped] };
 };
 
+/** A cut result does not name the nodes that have failed. */
+export const mayHideFailures = ({ facts }: RunState): boolean =>
+  facts.result?.steps.some(({ outcome, unlisted }) => unlisted !== undefined && outcome !== 'skipped') ===
+  true;
+
 /** Whether the run stopped only for lack of an approval. That is a decision, and nothing is broken. */
 const wasNotApproved = (run: RunState): boolean =>
-  failedApprovalsOf(run).length > 0 && unfinishedNodesOf(run).failed.length === 0;
+  failedApprovalsOf(run).length > 0 && unfinishedNodesOf(run).failed.length === 0 && !mayHideFailures(run);
 
 /** The tone `bad` covers every outcome except success and cancellation. */
 const hasFailed = (run: RunState): boolean => run.tone === 'bad' && !wasNotApproved(run);

@@ -1,5 +1,5 @@
 /** The latest order of each node. */
-import { isResultOfLoop, orderStatusOf } from '../../../orchestration/plans/index.ts';
+import { isResultOfLoop, orderStatusOf, stepsByName } from '../../../orchestration/plans/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { LastOrder } from '../../models/index.ts';
 import { stepOfOrder, toneOfWorkStatus, type PlansSnapshot, type RunState } from './plans-snapshot.ts';
@@ -29,9 +29,12 @@ const lastOrdersIn = ({ facts, title }: RunState): ReadonlyMap<string, LastOrder
   }
   if (orders.size > 0) return last;
   // A finished run's orders are deleted long before its result, so fall back on the result.
-  for (const { name, done, leftOut: failedOrSkipped } of result?.steps.filter(
+  for (const { name, done, leftOut: failedOrSkipped, unlisted } of result?.steps.filter(
     (step) => !isResultOfLoop(step),
   ) ?? []) {
+    if (unlisted !== undefined)
+      for (const node of stepsByName(facts.run.plan).get(name)?.targets ?? [])
+        keepIfLatest(node, name, 'unknown', endedAtMs);
     for (const node of done) keepIfLatest(node, name, 'ok', endedAtMs);
     for (const [node, { outcome }] of Object.entries(failedOrSkipped))
       if (outcome !== 'skipped') keepIfLatest(node, name, outcome, endedAtMs);

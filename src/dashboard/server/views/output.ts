@@ -60,7 +60,7 @@ interface StepTargets {
 const hasStarted = ({ status, attempt }: TargetView): boolean => {
   if (status === 'skipped' || status === 'ordered') return false;
   if (status === 'cancelled') return attempt > 0;
-  return isOutcome(status) || attempt > 0;
+  return isOutcome(status) || status === 'unknown' || attempt > 0;
 };
 
 const liveTargets = ({ facts, view }: RunState, step: string): StepTargets => {

@@ -104,7 +104,8 @@ const tokensByPlace = (
     failed: new Tokens(),
     leftOut: new Tokens(),
   };
-  for (const { node, status } of nodes) tokens[placeOf(status)].add(node);
+  // No place may claim a node whose outcome is unknown.
+  for (const { node, status } of nodes) if (status !== 'unknown') tokens[placeOf(status)].add(node);
   return tokens;
 };
 

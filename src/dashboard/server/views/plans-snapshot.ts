@@ -55,7 +55,7 @@ export interface RunState {
   /** The status of each step and target. Computed on demand, because a run can have thousands of targets. */
   readonly view: () => PlanView;
   /** The last step that the node executed. Undefined until the run has finished. */
-  readonly lastStepOf: (node: string) => Step | undefined;
+  readonly lastStepOf: (node: string) => Step | 'unknown' | undefined;
   /** What resuming the run would do. Undefined if it cannot be resumed. Computed on demand. */
   readonly resumption: () => Resumption | undefined;
 }
@@ -244,9 +244,9 @@ const toneOfTarget: Readonly<Record<string, StatusTone>> = {
   checking: 'busy',
   changed: 'good',
   unchanged: 'good',
-  // Only the history has these two.
-  done_earlier: 'good',
   unknown: 'off',
+  // Only the history has this.
+  done_earlier: 'good',
 };
 
 export const toneOfWorkStatus = (status: string): StatusTone =>
@@ -261,6 +261,7 @@ interface LastWork {
 export const lastWorkOf = (snapshot: PlansSnapshot, node: string): LastWork | undefined => {
   for (const state of snapshot.runs) {
     const step = state.lastStepOf(node);
+    if (step === 'unknown') return undefined;
     if (step !== undefined) return { run: state, step };
   }
   return undefined;

@@ -81,7 +81,7 @@ const writeCancellation = async (
 ): Promise<boolean> => {
   const { client, timeoutMs } = context;
   const { plan, id: run } = facts;
-  const result = writePlanResult(provisionalResult(facts, causeOf(client, reason)));
+  const result = writePlanResult(provisionalResult(facts, causeOf(client, reason)), facts.run.plan);
   const resultWrite = resolveUnlessSettled(client, planResultKey(plan, run), result, timeoutMs);
   if (facts.run.publication === undefined) return resultWrite;
 

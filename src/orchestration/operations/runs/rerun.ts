@@ -74,6 +74,11 @@ const lastWorkOf = async (
     for (const node of remainingNodes) {
       const step = lastStepOf(finishedRun, node);
       if (step === undefined) continue;
+      if (step === 'unknown')
+        throw new OrchestrationError(
+          'unreadable',
+          `run ${id} was too large for a release before 0.6, which did not store the last work of ${node}: use futurestore run`,
+        );
       remainingNodes.delete(node);
       const stepId = `${id} ${step.name}`;
       const targetsSoFar = worksByStep.get(stepId)?.step.targets ?? [];

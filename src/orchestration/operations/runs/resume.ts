@@ -77,7 +77,8 @@ export const canRepeat = (
 /** The leader resumes a published plan from the stored result, which must therefore name the right nodes of each loop. */
 const refuseOutdated = (run: string, { value, result }: FinishedRun, stored: Future | undefined): void => {
   const read = readResultOfRun(value, stored?.value ?? noBytes);
-  if (!read.ok || !value.plan.steps.some(isLoop)) return;
+  // The leader refuses a cut result by itself.
+  if (!read.ok || read.value.isCut === true || !value.plan.steps.some(isLoop)) return;
   if (!isDeepStrictEqual(resumedRun(value, run, read.value).resumes, resumedRun(value, run, result).resumes))
     throw new OrchestrationError(
       'unreadable',

@@ -151,6 +151,7 @@ function* decideCancel(
   const reasonSuffix = reason === undefined ? '' : `: ${truncate(reason, reasonLengthMax)}`;
   const result = writePlanResult(
     provisionalResult(facts, `cancelled by ${principalDisplayName(requester.name)}${reasonSuffix}`),
+    facts.run.plan,
   );
   const operations = [resolveTo(resultKeyOfRun(key), result, { contentType: recordContentType })];
   return { run: runId, cancelled: true, write: { operations, actors } };

@@ -16,6 +16,7 @@ import {
   failedResult,
   isRolling,
   isUnmodifiedSinceFinish,
+  resultSizeProblem,
   RunRecords,
   workLeftOf,
   withoutUnusedOutput,
@@ -221,7 +222,7 @@ export class ActiveRun {
       const { facts, problem: parseProblem } = this.records;
       if (facts !== undefined) return this.#advance(runFuture, facts, input);
       if (parseProblem !== undefined && !this.hasFinished)
-        return { writes: [resultWrite(runFuture, cannotRun(parseProblem))] };
+        return { writes: [resultWrite(runFuture, cannotRun(parseProblem), undefined)] };
       return { writes: [] };
     } catch (error) {
       return { writes: this.#writesAfterError(runFuture, error) };
@@ -231,7 +232,7 @@ export class ActiveRun {
   /** Returns the writes for the engine's next decision. The engine also decides for a finished run, which may have to clean up. */
   #advance(runFuture: Future, facts: RunFacts, input: DecisionInput): NextWrites {
     const failure = (cause: string): NextWrites => ({
-      writes: [resultWrite(runFuture, failedResult(facts, cause))],
+      writes: [resultWrite(runFuture, failedResult(facts, cause), facts.run.plan)],
     });
     if (this.hasFinished) {
       this.#deletePackages(runFuture, facts);
@@ -268,7 +269,7 @@ export class ActiveRun {
     // A record would make a run that was replaced after its cancellation look authentic.
     if (result === undefined || !isUnmodifiedSinceFinish(runFuture, result)) return [];
     const record = cancellationRecord(facts, nowMs);
-    return record === undefined ? [] : [recordWrite(result, record)];
+    return record === undefined ? [] : [recordWrite(result, record, facts.run.plan)];
   }
 
   #askEngine(facts: RunFacts, { nowMs, reachableSinceMs, offline }: DecisionInput): Decision {
@@ -303,14 +304,17 @@ export class ActiveRun {
       const { key, producer } = runFuture;
       this.#context.logger.error({ err: error, key, producer }, 'failing a run that causes an error');
     }
-    return [resultWrite(runFuture, cannotRun(errorMessage(error)))];
+    return [resultWrite(runFuture, cannotRun(errorMessage(error)), undefined)];
   }
 
   /** Returns the limit that refuses the run, if any. A run that has orders was admitted by an earlier leader. */
   #checkLimitsOnce({ producer }: Future, facts: RunFacts): string | undefined {
     if (this.#admittedTargetCount !== undefined) return undefined;
     const targets = targetCountOf(facts.run);
-    const problem = facts.orders.size === 0 ? this.#context.limitRefusal(producer, targets) : undefined;
+    const problem =
+      facts.orders.size === 0
+        ? (resultSizeProblem(facts.run.plan) ?? this.#context.limitRefusal(producer, targets))
+        : undefined;
     if (problem === undefined) this.#admittedTargetCount = targets;
     return problem;
   }

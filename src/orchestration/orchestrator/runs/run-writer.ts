@@ -188,7 +188,10 @@ export class RunWriter {
     const isInProgress = run !== undefined && facts !== undefined && !isSettled(result);
     // Refused orders fail the run.
     if (kind === 'orders' && isInProgress)
-      return yield* this.#sendWhile([resultWrite(run, failedResult(facts, problem))], () => true);
+      return yield* this.#sendWhile(
+        [resultWrite(run, failedResult(facts, problem), facts.run.plan)],
+        () => true,
+      );
     if (!this.#wasBlocked)
       this.#context.logger.warn(
         { key: run?.key, producer: run?.producer },

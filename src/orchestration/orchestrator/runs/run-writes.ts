@@ -23,7 +23,7 @@ import {
   writeOrderResult,
   writePlanResult,
 } from '../../plans/index.ts';
-import type { Decision, NewOrder, Order, PlanResult, RunFacts, RunRecords } from '../../plans/index.ts';
+import type { Decision, NewOrder, Order, Plan, PlanResult, RunFacts, RunRecords } from '../../plans/index.ts';
 import { inBatches } from '../runtime/batches.ts';
 import { actorOf, type Actor } from '../runtime/rights.ts';
 import { isSettled } from './run-index.ts';
@@ -93,7 +93,7 @@ export const decisionWrites = (run: Future, facts: RunFacts, decision: Decision)
     ...turnWrites,
     ...orderWrites(facts, decision.orders),
   ];
-  if (decision.result !== undefined) writes.push(resultWrite(run, decision.result));
+  if (decision.result !== undefined) writes.push(resultWrite(run, decision.result, facts.run.plan));
   return writes;
 };
 
@@ -121,15 +121,20 @@ const orderWrites = (
   return [...withTurn, ...batched('orders', withoutTurn)];
 };
 
-export const resultWrite = (run: Future, result: PlanResult): RunWrite => ({
+/** `plan` is undefined for a result without steps. */
+export const resultWrite = (run: Future, result: PlanResult, plan: Plan | undefined): RunWrite => ({
   kind: 'result',
-  operations: [resolve(resultKeyOfRun(run.key), writePlanResult(result))],
+  operations: [resolve(resultKeyOfRun(run.key), writePlanResult(result, plan))],
 });
 
-export const recordWrite = ({ key, revision, sensitive }: Future, record: PlanResult): RunWrite => ({
+export const recordWrite = (
+  { key, revision, sensitive }: Future,
+  record: PlanResult,
+  plan: Plan,
+): RunWrite => ({
   kind: 'record',
   operations: [
-    resolveTo(key, writePlanResult(record), {
+    resolveTo(key, writePlanResult(record, plan), {
       contentType: recordContentType,
       preconditions: { ifRevision: revision },
       supersede: true,
@@ -142,7 +147,7 @@ export const recordWrite = ({ key, revision, sensitive }: Future, record: PlanRe
 export const failDuplicateRun = (duplicate: Future): RunWrite => {
   const cause =
     'the plan cannot run: another plan has a run with the same id. Start it again with a unique id';
-  const { operations } = resultWrite(duplicate, { outcome: 'failed', cause, steps: [] });
+  const { operations } = resultWrite(duplicate, { outcome: 'failed', cause, steps: [] }, undefined);
   return { kind: 'duplicate', operations, actor: actorOf(duplicate) };
 };
 

@@ -53,7 +53,7 @@ export function* progressToResume(
   const run = readPlanRun(record.value ?? noBytes);
   if (!run.ok) return undefined;
   const result = readResultOfRun(run.value, previous.result?.value ?? noBytes);
-  if (!result.ok || result.value.isUnfinished !== true) return undefined;
+  if (!result.ok || result.value.isUnfinished !== true || result.value.isCut === true) return undefined;
   const progressAtStart = run.value.resumes;
   const progressAtEnd = resumedRun(run.value, id, result.value).resumes;
   // Resume only if the run has made progress. Otherwise the schedule would forever retry one dead node, or an approval that nobody gives,

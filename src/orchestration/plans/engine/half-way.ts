@@ -70,6 +70,16 @@ interface LimitedStepEnd {
   readonly unfinished: readonly string[];
 }
 
+/** A step that the run has excluded lists no target. Of a cut result, only the targets that certainly did not succeed. */
+const unfinishedTargets = ({ targets, only }: Step, own: StepResult): readonly string[] => {
+  const { done, leftOut, unlisted, due = [], interrupted = [], failed = [] } = own;
+  if (unlisted === undefined) return targets.filter((node) => Object.hasOwn(leftOut, node));
+  const [succeeded, named] = [new Set(done), new Set([...due, ...interrupted, ...failed])];
+  // Where comparisons were false, `done` lacks successful targets too.
+  const areAllKnown = only === undefined || done.length + unlisted === targets.length;
+  return targets.filter((node) => !succeeded.has(node) && (areAllKnown || named.has(node)));
+};
+
 /** A step that catches its errors is a probe: its failure is an answer, and takes no node out of service. */
 const limitedStepEnds = (run: PlanRun, result: PlanResult): readonly LimitedStepEnd[] => {
   const results = resultsByName(result);
@@ -77,12 +87,8 @@ const limitedStepEnds = (run: PlanRun, result: PlanResult): readonly LimitedStep
   return steps.map((step) => {
     const own = results.get(step.name);
     if (own === undefined) return { step, begun: [], unfinished: step.targets };
-    const { outcome, done, leftOut, recompare = [], ruledOut = [], interrupted = [], failed = [] } = own;
-    // A step that the run has excluded lists no target.
-    if (outcome === 'skipped' && done.length + Object.keys(leftOut).length === 0)
-      return { step, begun: [], unfinished: [] };
-    const succeeded = new Set(done);
-    const unfinished = step.targets.filter((node) => !succeeded.has(node));
+    const { done, recompare = [], ruledOut = [], interrupted = [], failed = [] } = own;
+    const unfinished = unfinishedTargets(step, own);
     const withoutOrder = new Set([...inheritedDone(run, step.name), ...recompare, ...ruledOut]);
     const begun = [...done.filter((node) => !withoutOrder.has(node)), ...failed, ...interrupted];
     return { step, begun, unfinished };

@@ -47,10 +47,13 @@ const workedNodes = (facts: RunFacts, counts: 'succeeded' | 'begun'): ((step: St
     if (mayBegin(order)) ordered.get(step)?.push(parseOrderKey(key)?.node ?? '');
   }
   return (step) => {
-    const { done = [], leftOut = {}, recompare = [], ruledOut = [] } = results.get(step.name) ?? {};
+    const { done = [], leftOut = {}, recompare = [], ruledOut = [], unlisted } = results.get(step.name) ?? {};
     const withoutOrder = new Set([...inheritedDone(run, step.name), ...recompare, ...ruledOut]);
     const succeeded = done.filter((node) => !withoutOrder.has(node));
     if (counts === 'succeeded') return succeeded;
+    // A cut result rules out none of them.
+    if (unlisted !== undefined && !rolled.has(step) && results.get(step.name)?.outcome !== 'skipped')
+      return step.targets;
     const failed = Object.keys(leftOut).filter((node) =>
       /^(failed|lost)$/.test(leftOut[node]?.outcome ?? ''),
     );

@@ -12,7 +12,7 @@ import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
 import type { PlanRun } from '../plan.ts';
 import { encodeValidated, integerFromZero, readJson } from '../records/json.ts';
 import { recordContentType } from '../records/orders.ts';
-import { leftHalfWaySchema } from '../records/plans.ts';
+import { leftHalfWaySchema } from '../records/results.ts';
 import type { QueuePlace } from './facts.ts';
 import { hasLimit, nodesOfRun } from './queue.ts';
 import { rolloutsOf } from './rollouts.ts';

@@ -1,9 +1,7 @@
 /** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
-import { shortened } from '../../../lib/values/index.ts';
 import { isLoop, parseStepName } from '../loops.ts';
 import { isOk, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, Step, StepResult } from '../plan.ts';
-import { isResultTooLong } from '../records/plans.ts';
 import { queueStop, unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { finalAnswers } from './final-answers.ts';
@@ -11,7 +9,7 @@ import { isLimited, isRecoveryStep, stepsToRepeat } from './rules.ts';
 import { runStateOf } from './run-state.ts';
 import type { RunState, StepState } from './step-state.ts';
 import { isTouched, type TargetState } from './target-state.ts';
-import { causeSentence, leftHalfWayAt, tooManyFailuresToList, withMissedCleanups } from './words.ts';
+import { causeSentence, leftHalfWayAt, withMissedCleanups } from './words.ts';
 
 type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
 
@@ -56,7 +54,7 @@ export const resultWithAdvice = (
   state: RunState,
   cause: string,
   obstacle: Pick<PlanResult, 'stoppedFor' | 'newerRun'> = {},
-): PlanResult => shrinkToFit({ ...resultOf(state, 'failed', cause), ...obstacle, hasAdvice: true });
+): PlanResult => ({ ...resultOf(state, 'failed', cause), ...obstacle, hasAdvice: true });
 
 /** The result of a run that ends at once. Its cause names the cleanups that this prevents, unless no work has started. */
 export const interruptedResult = (
@@ -107,9 +105,9 @@ export const resultOf = (
     if (state.step.only === undefined) return result;
     return { ...result, ...finalAnswers(state, stepsVisibleTo(steps, index), repeated.has(state.step.name)) };
   });
-  if (cause === undefined) return shrinkToFit({ outcome, steps: stepResults });
+  if (cause === undefined) return { outcome, steps: stepResults };
   // 'failed' only chooses the wording that replaces a blank cause.
-  return shrinkToFit({ outcome, cause: causeSentence(cause, 'failed'), steps: stepResults });
+  return { outcome, cause: causeSentence(cause, 'failed'), steps: stepResults };
 };
 
 const unorderedUndoTargets = ({ step, targets }: StepState): readonly string[] => {
@@ -181,55 +179,3 @@ const withCause = (outcome: OutcomeWithCause['outcome'], cause: string | undefin
   outcome,
   ...(cause !== undefined && { cause }),
 });
-
-/** With ten thousand targets, the result can exceed the value limit. Shortens the causes until it fits. */
-const shrinkToFit = (result: PlanResult): PlanResult => {
-  if (!isResultTooLong(result)) return result;
-  for (const length of [100, 30]) {
-    const shorter = { ...result, steps: result.steps.map((step) => withShortCauses(step, length)) };
-    if (!isResultTooLong(shorter)) return shorter;
-  }
-  return { ...result, steps: result.steps.map(withoutFailedTargets) };
-};
-
-const withShortCauses = (step: StepResult, length: number): StepResult => ({
-  ...step,
-  leftOut: Object.fromEntries(
-    Object.entries(step.leftOut).map(([node, { outcome, cause = '' }]) => [
-      node,
-      { outcome, cause: shortened(cause, length) },
-    ]),
-  ),
-});
-
-const withoutFailedTargets = ({
-  name,
-  outcome,
-  cause,
-  done,
-  due,
-  halfDone,
-  interrupted,
-  failed,
-  recompare,
-  ruledOut,
-  leftOut,
-}: StepResult): StepResult => {
-  // A resumed run also compares the targets that are not listed at all.
-  const unselected = new Set([...(recompare ?? []), ...(ruledOut ?? [])]);
-  const count = Object.keys(leftOut).length;
-  const shortCause = cause && shortened(cause, 30);
-  const summary = count === 0 ? shortCause : tooManyFailuresToList(shortCause, count);
-  return {
-    name,
-    outcome,
-    ...(summary !== undefined && { cause: summary }),
-    done: done.filter((node) => !unselected.has(node)),
-    ...(due && { due }),
-    ...(ruledOut && { ruledOut }),
-    ...(halfDone && { halfDone }),
-    ...(interrupted && { interrupted }),
-    ...(failed && { failed }),
-    leftOut: {},
-  };
-};

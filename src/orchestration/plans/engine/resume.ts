@@ -24,6 +24,7 @@ import { isRecoveryStep, stepsToRepeat } from './rules.ts';
  * a requester for approval rules.
  */
 export const resumedRun = (run: PlanRun, id: string, result: PlanResult, startedBy?: string): PlanRun => {
+  if (result.isCut === true) throw new Error(`run ${id} cannot be resumed, because its result is cut`);
   const changed = changedSteps(run, result);
   const halfWay = halfWayAfter(run, result);
   // After a restore, neither finished work nor the answers of comparisons need still apply.
@@ -112,6 +113,6 @@ const changedSteps = ({ plan, resumes }: PlanRun, { steps }: PlanResult): readon
   return [...testedSteps].filter((name) => changed.has(name));
 };
 
-/** Whether the step changed any target. A successful step is judged by its outcome, because large results omit `unchanged`. */
+/** Whether the step changed any target. The outcome of a successful step also covers the runs that this one resumes. */
 const hasChanged = ({ outcome, done, unchanged = [] }: StepResult): boolean =>
   isOk(outcome) ? outcome === 'changed' : done.length > unchanged.length;

@@ -9,7 +9,7 @@ import { stateWithHalfWayFirst } from './half-way-first.ts';
 import { outcomeOfUnfinished, stepResult } from './result.ts';
 import type { StepState } from './step-state.ts';
 import type { TargetState } from './target-state.ts';
-import { heldBy } from './words.ts';
+import { changeNotStored, heldBy, outcomeNotStored } from './words.ts';
 
 /** The steps of a loop's finished and queued nodes keep their states, so their views need not be built again. */
 const liveViews = new WeakMap<StepState, StepView>();
@@ -124,6 +124,15 @@ const targetView = (
   ...(lastResult?.hasSensitive === true && { hasSensitive: true }),
 });
 
+/** For a target in a cut result. Undefined if the step's outcome is certainly that of the target too. */
+export const whyUnknown = (
+  step: { readonly outcome: string; readonly unlisted?: number | undefined } | undefined,
+  hasSucceeded: boolean,
+): string | undefined => {
+  if (hasSucceeded) return step?.outcome === 'unchanged' ? undefined : changeNotStored;
+  return step?.outcome === 'skipped' && step.unlisted === undefined ? undefined : outcomeNotStored;
+};
+
 /** A step of a finished run. A cancelled run may have no `stored` result for it, which is then derived from its orders (`state`). */
 const finishedStepView = (
   step: Step,
@@ -140,15 +149,18 @@ const finishedStepView = (
 
   const finishedTargetView = (node: string): TargetView => {
     const progress: TargetProgress = state?.targets.get(node) ?? { attempt: 0, runs: [] };
+    const unknown = result.isCut && whyUnknown(resultOfStep, successfulNodes.has(node));
+    if (unknown !== undefined) return targetView(node, progress, 'unknown', unknown);
     if (successfulNodes.has(node)) {
-      const status = unchangedNodes.has(node) ? 'unchanged' : 'changed';
+      const status =
+        unchangedNodes.has(node) || (result.isCut && outcome === 'unchanged') ? 'unchanged' : 'changed';
       // The reason comes from the target's orders, so show it only if they agree with the step's result.
       const reason = progress.outcome === status ? progress.reason : undefined;
       return targetView(node, progress, status, reason);
     }
     const ownResult = failedOrSkipped.get(node);
     if (ownResult !== undefined) return targetView(node, progress, ownResult.outcome, ownResult.cause);
-    // A target that the result does not list shares the step's outcome.
+    // A step that the run has excluded lists no target.
     return targetView(node, progress, outcome, cause);
   };
 

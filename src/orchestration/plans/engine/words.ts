@@ -231,8 +231,10 @@ export const planHasEnded = (outcome: PlanResult['outcome'], cause: string | und
     : `the run finished: ${causeSentence(cause, 'cancelled')}`;
 export const planCannotRun = (problem: string): string => `the plan cannot run: ${problem}`;
 
-export const tooManyFailuresToList = (cause = '', count = 0): string =>
-  `${cause} (${count} targets did not succeed: too many to list)`;
+export const outcomeNotStored =
+  'a release before 0.6 did not store this outcome, because the run was too large';
+export const changeNotStored =
+  'it succeeded, but a release before 0.6 did not store whether it changed anything';
 
 export const nodeLost = 'the connection to the node was lost while the order was running';
 /** The relay did not return from a restart or a reboot. */

@@ -1,7 +1,7 @@
 /**
- * Reads and writes the stored JSON of plan runs and their results. The schemas mirror the types in `plan.ts`.
+ * Reads and writes the stored JSON of plan runs. The schemas mirror the types in `plan.ts`.
  *
- * A run with a loop, or one that leaves out failed nodes, is wrapped in an envelope (`envelope.ts`).
+ * A large run, one with a loop, or one that leaves out failed nodes, is wrapped in an envelope (`envelope.ts`).
  */
 import * as v from 'valibot';
 import { FuturestoreError, limits } from '../../../protocol/index.ts';
@@ -11,7 +11,6 @@ import {
   dictionary,
   flag,
   list,
-  object,
   oneOf,
   optional,
   segment,
@@ -20,20 +19,20 @@ import {
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
 import type { Problem, RecordReadResult, Schema } from '../../../protocol/schemas/index.ts';
-import { parseStepName, stepsReferredToBy } from '../loops.ts';
-import { outcomes } from '../orders/order.ts';
-import type { PlanResult, PlanRun, Step, StepResult } from '../plan.ts';
+import { stepsReferredToBy } from '../loops.ts';
+import type { Plan, PlanRun, Step } from '../plan.ts';
 import type { RebootWork } from '../orders/work.ts';
 import { jsonText } from '../parameters/parameter-values.ts';
-import { compressed, decompressed, uncompressedBytesMax } from './compression.ts';
+import { uncompressedBytesMax } from './compression.ts';
 import { fromStoredPlan, toStoredPlan } from './conditions.ts';
-import { inEnvelope, openEnvelope } from './envelope.ts';
+import { inEnvelope, largeRuns, openEnvelope } from './envelope.ts';
 import { integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { withoutListedOrder } from './listed-order.ts';
+import { tableLengthMax } from './outcome-table.ts';
 import { runPublication } from './publications.ts';
+import { stepsBytesMax } from './results.ts';
 import { fromStoredResumes, toStoredResumes } from './resumes.ts';
 import { signedStep } from './signed-plans.ts';
-import { upgradePlanResult } from './upgrade-results.ts';
 import { work } from './work.ts';
 
 const nameList = list(segment);
@@ -145,49 +144,6 @@ export const planRunSchema = strictObject({
   publication: optional(runPublication),
 });
 
-const outcomeFields = { outcome: oneOf(outcomes), cause: optional(text) };
-
-const stepResults = list(
-  object({
-    name: segment,
-    ...outcomeFields,
-    // The targets that succeeded, and those among them that changed nothing.
-    done: nameList,
-    unchanged: optional(nameList),
-    // The unfinished targets that passed the step's `only` comparisons. A resumed run does not test them again.
-    due: optional(nameList),
-    // The targets whose comparisons were false. A resumed run tests them again.
-    recompare: optional(nameList),
-    ruledOut: optional(nameList),
-    // The nodes that were left half-way.
-    halfDone: optional(nameList),
-    interrupted: optional(nameList),
-    failed: optional(nameList),
-    unordered: optional(nameList),
-    // The targets that failed or were skipped.
-    leftOut: dictionary(object(outcomeFields)),
-  }),
-);
-
-export const leftHalfWaySchema = list(object({ run: text, step: text, nodes: nameList }));
-
-export const planResultSchema = object({
-  outcome: oneOf(['ok', 'failed', 'cancelled', 'timed_out']),
-  cause: optional(text),
-  // The window closed before all targets had started.
-  isUnfinished: flag,
-  isProvisional: flag,
-  cancelledAtMs: optional(integerFromZero),
-  stoppedFor: optional(leftHalfWaySchema),
-  newerRun: optional(text),
-  hasAdvice: flag,
-  steps: stepResults,
-  // With a loop, `steps` omits the steps inside it, and this has all steps, compressed.
-  allSteps: optional(text),
-  // If a restore has cancelled the run, `steps` is empty, so that no version resumes from them. This has all steps, compressed.
-  stepsInSnapshot: optional(text),
-});
-
 const readStoredRun = (value: Uint8Array, bytesMax?: number): RecordReadResult<PlanRun> =>
   readJson(value, 'the run', planRunSchema, bytesMax);
 
@@ -204,7 +160,7 @@ const readUnwrappedRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
       ok: false,
       problem: `the command that resumed run ${resumed} is too old for its plan: upgrade the command, then run futurestore plan resume ${resumed}`,
     };
-  return readStoredRun(new TextEncoder().encode(innerJson), uncompressedBytesMax);
+  return readStoredRun(innerJson, uncompressedBytesMax);
 };
 
 /** Rewrites the plan's conditions and `resumes` into their stored form. `fromStoredRun` reverses this. */
@@ -218,81 +174,56 @@ const fromStoredRun = (run: PlanRun): PlanRun => {
   return run.resumes ? { ...run, plan, resumes: fromStoredResumes(run.resumes) } : { ...run, plan };
 };
 
-/**
- * A run is refused as a whole if it has an unknown field: a newer version could have written a restriction into it. Unknown fields
- * of a result are ignored.
- */
+/** A run is refused as a whole if it has an unknown field: a newer version could have written a restriction into it. */
 export const readPlanRun = (value: Uint8Array): RecordReadResult<PlanRun> => {
   const stored = readUnwrappedRun(value);
   return stored.ok ? { ...stored, value: fromStoredRun(stored.value) } : stored;
 };
 
-/** The result as it is stored, for its outcomes and causes. Whatever resumes or queues a run needs `readResultOfRun`. */
-export const readPlanResult = (value: Uint8Array): RecordReadResult<PlanResult> => {
-  const stored = readJson(value, 'the result', planResultSchema);
-  if (!stored.ok) return stored;
-  const { stepsInSnapshot, allSteps = stepsInSnapshot, ...rest } = stored.value;
-  const result = stepsInSnapshot === undefined ? rest : { ...rest, isRestored: true as const };
-  if (allSteps === undefined) return { ok: true, value: result };
-  const steps = readJson(decompressed(allSteps), 'the result', stepResults, uncompressedBytesMax);
-  return steps.ok ? { ok: true, value: { ...result, steps: steps.value } } : steps;
+const tooLarge = ({ steps }: Plan, what: string, bytes: number, bytesMax: number): string => {
+  const targets = steps.reduce((sum, step) => sum + step.targets.length, 0);
+  return `its ${steps.length} steps have ${targets} targets together, so ${what} ${bytes} bytes, and the limit is ${bytesMax}: split it into several plans, or select fewer nodes`;
 };
 
-/** The result in the form that the engine knows, whichever format it is stored in. */
-export const readResultOfRun = (run: PlanRun, value: Uint8Array): RecordReadResult<PlanResult> => {
-  const stored = readPlanResult(value);
-  return stored.ok ? { ok: true, value: upgradePlanResult(run, stored.value) } : stored;
+/** Why a run of the plan must not start: some result of it might not be stored whole. `bytesMax` is the room for a result's steps. */
+export const resultSizeProblem = (plan: Plan, bytesMax: number = stepsBytesMax): string | undefined => {
+  const bytes = tableLengthMax(plan, bytesMax);
+  return bytes > bytesMax ? tooLarge(plan, 'its result could need', bytes, bytesMax) : undefined;
 };
 
-/** Throws INVALID_ARGUMENT if no reader would accept it, or if it is too large for a value. */
+const bytesWithoutTargets = (one: Step): number => Buffer.byteLength(jsonText({ ...one, targets: [] }));
+
+const refuse = (problem: string): never => {
+  throw new FuturestoreError('INVALID_ARGUMENT', `The run is too large: ${problem}`);
+};
+
+/** Throws INVALID_ARGUMENT if no reader would accept the run, or if it or its result could be too large for a value. */
 export const writePlanRun = (run: PlanRun): Uint8Array => {
-  const stored = toStoredRun(run);
-  const hasLoops = run.plan.steps.some(({ work, iteration }) => work.kind === 'for_each' || iteration);
-  const plain = encodeValidated('run', stored, (value) =>
-    readStoredRun(value, hasLoops ? uncompressedBytesMax : undefined),
+  const { plan } = run;
+  const plain = encodeValidated('run', toStoredRun(run), (value) =>
+    value.length > uncompressedBytesMax
+      ? refuse(tooLarge(plan, 'before compression it has', value.length, uncompressedBytesMax))
+      : readStoredRun(value, uncompressedBytesMax),
   );
+  const problem = resultSizeProblem(plan);
+  if (problem !== undefined) refuse(problem);
+  const oversized =
+    plain.length > limits.valueBytesMax
+      ? plan.steps.find((one) => bytesWithoutTargets(one) > limits.valueBytesMax)
+      : undefined;
+  if (oversized !== undefined)
+    refuse(
+      `step ${oversized.name} alone has ${bytesWithoutTargets(oversized)} bytes, and an order may have ${limits.valueBytesMax}: shorten its parameters`,
+    );
+  const hasLoops = plan.steps.some(({ work, iteration }) => work.kind === 'for_each' || iteration);
   const requires = hasLoops ? ['for_each'] : [];
-  if (run.plan.steps.some(({ leavesOutFailed }) => leavesOutFailed)) requires.push('left_out_nodes');
-  if (requires.length === 0) return plain;
-  const envelope = inEnvelope(run.plan, new TextDecoder().decode(plain), requires);
-  const wrapped = new TextEncoder().encode(JSON.stringify(envelope));
-  if (wrapped.length <= limits.valueBytesMax) return wrapped;
-  throw new FuturestoreError(
-    'INVALID_ARGUMENT',
-    `The run has ${wrapped.length} bytes even when compressed, more than ${limits.valueBytesMax}: give its for_each fewer nodes`,
-  );
-};
-
-const isOutsideLoops = ({ name }: StepResult): boolean => parseStepName(name).node === undefined;
-
-type StoredResult = PlanResult & { readonly allSteps?: string; readonly stepsInSnapshot?: string };
-
-const toStoredResult = ({ isRestored, ...result }: PlanResult): StoredResult => {
-  const { steps } = result;
-  if (isRestored === true) return { ...result, steps: [], stepsInSnapshot: compressed(jsonText(steps)) };
-  if (!steps.some(({ halfDone }) => halfDone !== undefined)) return result;
-  return { ...result, steps: steps.filter(isOutsideLoops), allSteps: compressed(jsonText(steps)) };
-};
-
-/** Leaves space for the key and the rest of the write. */
-const resultBytesMax = limits.valueBytesMax - 16 * 1024;
-
-export const isResultTooLong = (result: PlanResult): boolean => {
-  const bytesOf = (record: object): number => new TextEncoder().encode(JSON.stringify(record)).length;
-  return bytesOf(result) > uncompressedBytesMax || bytesOf(toStoredResult(result)) > resultBytesMax;
-};
-
-/** Only what a resumed run needs. That is never larger than the plan, so it fits. `upgradePlanResult` derives the lists again. */
-const withoutFailedLists = (result: PlanResult): PlanResult => ({
-  ...result,
-  steps: result.steps.map((own) => {
-    const { failed: _, ...rest } = own;
-    return rest;
-  }),
-});
-
-/** Throws INVALID_ARGUMENT if no reader would accept the result, or if it is too large for a value. */
-export const writePlanResult = (result: PlanResult): Uint8Array => {
-  const fitting = isResultTooLong(result) ? withoutFailedLists(result) : result;
-  return encodeValidated('result', toStoredResult(fitting), readPlanResult);
+  if (plan.steps.some(({ leavesOutFailed }) => leavesOutFailed)) requires.push('left_out_nodes');
+  const wrapped = (features: readonly string[]): Uint8Array =>
+    Buffer.from(JSON.stringify(inEnvelope(plan, plain, features)));
+  const usual = requires.length === 0 ? plain : wrapped(requires);
+  if (usual.length <= limits.valueBytesMax) return usual;
+  // A leader of 0.5 must not continue such a run, because it could not store the result.
+  const large = wrapped([...requires, largeRuns]);
+  if (large.length <= limits.valueBytesMax) return large;
+  return refuse(tooLarge(plan, 'even when compressed it has', large.length, limits.valueBytesMax));
 };

@@ -1,7 +1,7 @@
 /**
  * Brings a run's stored result into the one form that the engine knows.
  *
- * A stored result can lack fields: its format had none yet, or it was too large for them. Some facts then show only in its causes. The
+ * A stored result can lack fields: its format had none yet. Some facts then show only in its causes. The
  * sentences here belong to those formats, and must not follow `engine/words.ts`.
  */
 import { workedTargets } from '../engine/recompare.ts';
@@ -9,6 +9,7 @@ import { isLimited } from '../engine/rules.ts';
 import { isLoop, withIterations, type OuterStep } from '../loops.ts';
 import type { Outcome } from '../orders/order.ts';
 import type { PlanResult, PlanRun, Step, StepResult } from '../plan.ts';
+import { lacksComparedTargets } from './cut-results.ts';
 
 const restorePrefix = 'cancelled by a restore: ';
 const insideLoop = 'left half-way at step ';
@@ -58,7 +59,8 @@ const inLimitedStep = (step: Step, own: StepResult, result: PlanResult): HalfWay
   const ends = new Map(Object.entries(own.leftOut));
   const [done, interrupted] = [new Set(own.done), new Set(own.interrupted)];
   const nodes = step.targets.filter((node) => {
-    const end = ends.get(node) ?? { outcome: own.outcome };
+    const end = ends.get(node);
+    if (end === undefined) return interrupted.has(node);
     const hadOrder = interrupted.has(node) || impliesOrder(end.outcome, result);
     return !done.has(node) && hadOrder && !hasMissedItsOnlyOrder(step, end);
   });
@@ -94,7 +96,7 @@ const dueTargets = ({ leftOut }: StepResult, result: PlanResult): readonly strin
     .filter(([, { outcome }]) => impliesOrder(outcome, result))
     .map(([node]) => node);
 
-/** Derives `isRestored`, and the steps' `failed`, `interrupted`, `due` and `recompare`, where the stored result lacks them. */
+/** Derives `isRestored`, `isCut`, and the steps' `failed`, `interrupted`, `due` and `recompare`, where the stored result lacks them. */
 export const upgradePlanResult = (run: PlanRun, result: PlanResult): PlanResult => {
   const results = new Map(result.steps.map((own) => [own.name, own]));
   const derived = new Map<string, Partial<StepResult>>();
@@ -114,6 +116,7 @@ export const upgradePlanResult = (run: PlanRun, result: PlanResult): PlanResult 
   return {
     ...result,
     ...(result.cause?.startsWith(restorePrefix) === true && { isRestored: true }),
+    ...(lacksComparedTargets(run, result) && { isCut: true }),
     steps: result.steps.map((own) => (derived.has(own.name) ? { ...own, ...derived.get(own.name) } : own)),
   };
 };

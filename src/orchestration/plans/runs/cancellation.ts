@@ -17,7 +17,7 @@ import type { OrderFacts, RunFacts } from '../engine/facts.ts';
 import { cancelledResult } from '../engine/result.ts';
 import { withoutMissedCleanups } from '../engine/words.ts';
 import type { PlanResult, StepResult } from '../plan.ts';
-import { readPlanResult } from '../records/plans.ts';
+import { readPlanResult } from '../records/results.ts';
 import { ordersKeptMs } from './default-limits.ts';
 
 /** How long after a cancellation readers wait for the leader's record. It is enough for an election. */

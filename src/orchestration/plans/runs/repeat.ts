@@ -8,7 +8,7 @@ import type { Future } from '../../../protocol/index.ts';
 import { orchestratorName } from '../../../protocol/events/index.ts';
 import { orderKey } from '../../../protocol/keys/index.ts';
 import type { RunFacts } from '../engine/facts.ts';
-import { isResultOfLoop } from '../loops.ts';
+import { isResultOfLoop, stepsByName } from '../loops.ts';
 import type { Step, StepResult } from '../plan.ts';
 import { autoRerunPlanName } from './auto-rerun.ts';
 
@@ -44,11 +44,19 @@ const hasWorkedOn = (node: string, step: StepResult, { facts, orders }: EndedRun
   return outcome !== 'skipped';
 };
 
-/** The last step that the node worked on, with the node as its only target. Automatic reruns of Puppet are ignored. */
-export const lastStepOf = (endedRun: EndedRun, node: string): Step | undefined => {
+/**
+ * The last step that the node worked on, with the node as its only target. Automatic reruns of Puppet are ignored. 'unknown' if a cut result
+ * does not show it.
+ */
+export const lastStepOf = (endedRun: EndedRun, node: string): Step | 'unknown' | undefined => {
   const { run, result } = endedRun.facts;
   if (run.plan.name === autoRerunPlanName || !isAuthentic(endedRun)) return undefined;
-  const lastStepResult = result?.steps.findLast((stepResult) => hasWorkedOn(node, stepResult, endedRun));
+  const mayHaveFailed = ({ name, unlisted }: StepResult): boolean =>
+    unlisted !== undefined && stepsByName(run.plan).get(name)?.targets.includes(node) === true;
+  const lastStepResult = result?.steps.findLast(
+    (one) => hasWorkedOn(node, one, endedRun) || mayHaveFailed(one),
+  );
+  if (lastStepResult !== undefined && !hasWorkedOn(node, lastStepResult, endedRun)) return 'unknown';
   const step = run.plan.steps.find(({ name }) => name === lastStepResult?.name);
   if (step === undefined || !step.targets.includes(node)) return undefined;
   // Drop the plan's signature, which is valid only in a run of that plan.

@@ -3,7 +3,8 @@ import type { Future } from '../../../protocol/index.ts';
 import { isLoop } from '../loops.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
 import { withListedOrder } from '../records/listed-order.ts';
-import { readPlanRun, readResultOfRun } from '../records/plans.ts';
+import { readPlanRun } from '../records/plans.ts';
+import { readResultOfRun } from '../records/results.ts';
 import { awaitsRecord } from './cancellation.ts';
 import { isUnmodifiedSinceFinish } from './repeat.ts';
 
@@ -66,6 +67,11 @@ export const resumableRun = (
     return {
       reason: 'nothing_to_resume',
       problem: `the plan of run ${runId} could not start, so there is nothing to resume: start a new run`,
+    };
+  if (derived === undefined && result.value.isCut === true)
+    return {
+      reason: 'unreadable',
+      problem: `run ${runId} was too large for a release before 0.6, which did not store what each node has done: check the nodes, then start a new run`,
     };
   const incomplete = derived === undefined ? whyIncomplete(value, result.value, resultFuture) : undefined;
   if (incomplete !== undefined)

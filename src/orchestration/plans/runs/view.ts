@@ -2,8 +2,11 @@
 import type { OrderResult, Outcome } from '../orders/order.ts';
 import type { PlanResult } from '../plan.ts';
 
-/** `waiting`: blocked by another step or a limit. `ordered`: the node has not started its order yet. `sleeping`: between two tries. */
-export type TargetStatus = 'waiting' | 'ordered' | 'working' | 'checking' | 'sleeping' | Outcome;
+/**
+ * `waiting`: blocked by another step or a limit. `ordered`: the node has not started its order yet. `sleeping`: between two tries.
+ * `unknown`: a release before 0.6 has dropped the outcome from a large result.
+ */
+export type TargetStatus = 'waiting' | 'ordered' | 'working' | 'checking' | 'sleeping' | 'unknown' | Outcome;
 
 export interface TargetView extends Pick<
   OrderResult,
@@ -57,5 +60,6 @@ export const toleratedText = (
 ): string | undefined => {
   if (!isSuccess(status) || targets.length === 0 || targets.some((target) => isSuccess(target.status)))
     return undefined;
+  if (targets.some((target) => target.status === 'unknown')) return undefined;
   return targets.every((target) => target.status === 'skipped') ? 'skipped, tolerated' : 'failed, tolerated';
 };

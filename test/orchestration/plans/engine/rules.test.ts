@@ -439,27 +439,6 @@ describe('the end', () => {
       'web2/undo.1',
     ]);
   });
-
-  test('ten thousand failures with long causes fit into one value', () => {
-    const targets = Array.from({ length: 10_000 }, (_, index) => `node-${index}.example.org`);
-    const model = start(stepOf('web', { targets }));
-    model.go();
-    for (const [index, order] of model.open.entries())
-      model.end(order, index === 0 ? 'changed' : 'failed', 'x'.repeat(400));
-    model.go();
-    expect(JSON.stringify(model.result).length).toBeLessThan(1024 * 1024);
-    expect(model.result?.steps[0]?.done).toEqual(['node-0.example.org']);
-  });
-
-  test('so do a thousand failed steps', () => {
-    const steps = Array.from({ length: 1000 }, (_, at) => stepOf(`s${at}`, { targets: ['web1'] }));
-    const model = start(...steps);
-    model.go();
-    for (const order of model.open) model.end(order, 'failed', '€'.repeat(400));
-    model.go();
-    expect(Buffer.byteLength(JSON.stringify(model.result))).toBeLessThan(1024 * 1024);
-    expect(model.result?.steps).toHaveLength(1000);
-  });
 });
 
 describe('a plan that can not run', () => {

@@ -1,14 +1,8 @@
 /** Which nodes are half-way follows from the fields of a result. Only a result that was stored without them is read by its causes. */
 import { describe, expect, test } from 'vitest';
 import { halfWayAfter, loopEnds } from '../../../../src/orchestration/plans/engine/half-way.ts';
-import {
-  readResultOfRun,
-  writePlanResult,
-  type PlanResult,
-  type StepResult,
-} from '../../../../src/orchestration/plans/index.ts';
+import { type PlanResult, type StepResult } from '../../../../src/orchestration/plans/index.ts';
 import { unclaimedOrder } from '../../../support/order-facts.ts';
-import { planOf, runOf, stepOf } from '../engine/support/plans.ts';
 import { loop, planText, started, step, subPlan, type Rollout } from './support.ts';
 
 const withSteps = (result: PlanResult, change: (step: StepResult) => StepResult): PlanResult => ({
@@ -74,19 +68,4 @@ test('a node is half-way if its order was open at the end, because it may still 
   const run = started(planText('', step('web', 'a, b', 'concurrency: 1')));
   run.cancel();
   expect(halfWayAfter(run.model.run, run.result ?? expect.unreachable())).toEqual({ web: ['a'] });
-});
-
-test('a result that is too large for its list of failed nodes still shows them as half-way', () => {
-  const targets = Array.from({ length: 6000 }, (_, index) => `${index}`.padStart(100, 'n'));
-  const run = runOf(planOf(stepOf('web', { targets, concurrency: 1 })));
-  const web = {
-    name: 'web',
-    outcome: 'failed',
-    done: [],
-    due: targets,
-    failed: targets,
-    leftOut: {},
-  } as const;
-  const read = readResultOfRun(run, writePlanResult({ outcome: 'failed', steps: [web] }));
-  expect(read.ok && halfWayAfter(run, read.value)).toEqual({ web: targets });
 });

@@ -88,7 +88,7 @@ export class Rollout {
 
   /** What a reader gets if this run has stored such a result. */
   stored(result: PlanResult): PlanResult {
-    return valueOf(readResultOfRun(this.model.run, writePlanResult(result)));
+    return valueOf(readResultOfRun(this.model.run, writePlanResult(result, this.model.run.plan)));
   }
 
   #find(order: string): string {

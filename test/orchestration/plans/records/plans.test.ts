@@ -140,9 +140,10 @@ describe('the record of a run', () => {
     expect(() => writePlanRun({ ...run, skip: ['a/b'] })).toThrow(
       'The run is invalid: skip[0] must be one segment of a key',
     );
-    const description = 'x'.repeat(1024 * 1024);
-    expect(() => writePlanRun({ ...run, plan: { ...run.plan, description } })).toThrow(
-      'bytes, more than 1048576',
+    const work = { kind: 'approve', text: 'x'.repeat(1024 * 1024) } as const;
+    const steps = run.plan.steps.slice(0, 1).map((step) => ({ ...step, work, targets: [] }));
+    expect(() => writePlanRun({ ...run, plan: { ...run.plan, steps } })).toThrow(
+      'bytes, and an order may have 1048576: shorten its parameters',
     );
   });
 });

@@ -14,7 +14,8 @@ import {
   type Step,
 } from '../../../../src/orchestration/plans/index.ts';
 import { orderResultSchema, orderSchema } from '../../../../src/orchestration/plans/records/orders.ts';
-import { planResultSchema, planRunSchema } from '../../../../src/orchestration/plans/records/plans.ts';
+import { planRunSchema } from '../../../../src/orchestration/plans/records/plans.ts';
+import { planResultSchema } from '../../../../src/orchestration/plans/records/results.ts';
 import {
   publicationSchema,
   requestSchema,
