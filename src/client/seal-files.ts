@@ -36,11 +36,12 @@ const certificateFolderOf = (profilePath: string): string => {
   return dirname(profilePath);
 };
 
-/** The contents of the file that the profile's `readers_ca` names. Undefined if that is not set. */
+/** The PEM in the profile's `readers_ca`, or in the file that it names. Undefined if that is not set. */
 const readReadersCa = (profilePath: string): string | undefined => {
   const setting = sectionOfProfile(profilePath, 'readers_ca');
   if (setting === undefined) return undefined;
-  const pem = typeof setting.value === 'string' ? readOptionalFile(setting.pathOf(setting.value)) : '';
+  const text = typeof setting.value === 'string' ? setting.value : '';
+  const pem = text.includes('-----BEGIN') ? text : readOptionalFile(setting.pathOf(text));
   if (pem.includes('-----BEGIN CERTIFICATE-----')) return pem;
   throw setting.invalid([`${setting.located('readers_ca')} must name a PEM file with the readers' CA`]);
 };

@@ -121,6 +121,8 @@ describe('a producer seals for nodes with certificates', () => {
     const file = profile('db1.yaml', 'ca.pem', 'db1', 'readers_ca: readers.pem\n');
     expect(await sealsFor(file, puppet)).toBe(true);
     expect(await sealsFor(file, agents)).toBe(false);
+    const inline = `readers_ca: ${JSON.stringify(puppet.cert)}\n`;
+    expect(await sealsFor(profile('db1.yaml', 'ca.pem', 'db1', inline), puppet)).toBe(true);
     expect(await sealsFor(profile('db1.yaml', 'ca.pem', 'db1', 'readers_ca: none.pem\n'), agents)).toContain(
       'readers_ca must name a PEM file',
     );

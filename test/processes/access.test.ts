@@ -3,7 +3,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { exitCodes } from '../../src/cli/command/exit-codes.ts';
-import { connectWithProfile } from '../../src/client/index.ts';
+import { connectWithProfile, sectionOfProfile } from '../../src/client/index.ts';
 import { planResultKey, planRunKey, writePlanRun } from '../../src/orchestration/plans/index.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { planOf, runOf, stepOf } from '../orchestration/plans/engine/support/plans.ts';
@@ -70,7 +70,13 @@ describe('access to a cluster', () => {
   });
 
   test('a user takes one command and one file, and is out after one command', async () => {
+    const authorities = ['agents', 'servers'].map((name) =>
+      readFileSync(cluster.path('ca', `${name}.pem`), 'utf8'),
+    );
+    // As `init --puppet-ca` leaves it.
+    writeFileSync(cluster.path('ca', 'puppet.pem'), authorities[1] ?? '');
     expect(await as('admin', 'user', 'add', 'alice', '--role', 'admin')).toMatchObject({ code: 0 });
+    expect(sectionOfProfile(cluster.path('alice.yaml'), 'readers_ca')?.value).toBe(authorities.join(''));
     expect(statSync(cluster.path('alice.yaml')).mode & 0o777).toBe(0o600);
     expect(await as('alice', 'user', 'add', 'bob', '--role', 'viewer')).toMatchObject({
       code: 0,

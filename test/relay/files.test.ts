@@ -204,13 +204,16 @@ describe('file upload', () => {
     expect(readdirSync(remote()).toSorted()).toEqual(['build', basename(local()), 'site'].toSorted());
   });
 
-  test("keeps the modes in a directory, also of a link's target, but no setuid", async () => {
+  test("keeps the modes in a directory, also of a link's target, and refuses to drop setuid", async () => {
     for (const name of ['db.conf', 'added', 'linked', 'tool', 'spool/job']) write(local('etc', name), 'new');
     write(remote('etc/db.conf'), 'old', 0o600);
     chmodSync(write(remote('etc/tool'), 'old'), 0o4750);
     symlinkSync(write(remote('target'), 'old', 0o400), remote('etc/linked'));
     mkdirSync(remote('etc/spool'));
     chmodSync(remote('etc/spool'), 0o1770);
+    expect((await file(['upload', 'etc', remote(), '--replace'])).status).toBe('failed');
+    expect(readFileSync(remote('etc/db.conf'), 'utf8')).toBe('old');
+    chmodSync(remote('etc/tool'), 0o750);
     expect((await file(['upload', 'etc', remote(), '--replace'])).status).toBe('changed');
     const expected = {
       '.': '755 /',

@@ -14,6 +14,7 @@ import {
   withRole,
 } from '../../protocol/scopes/index.ts';
 import { hasKeyOf } from '../../lib/certificates/index.ts';
+import { readTextFile } from '../../lib/text/index.ts';
 import { loadProfile } from '../../client/index.ts';
 import { FuturestoreError, type Revocation } from '../../protocol/index.ts';
 import { issueLeaf, type Credentials } from '../../lib/issuing/index.ts';
@@ -152,10 +153,14 @@ const writeProfile = (
   site: Site,
   name: string,
   { certificate, privateKey }: Credentials,
+  readersCa?: string,
 ): Promise<void> => {
   // Only the servers' addresses and CA are copied. `hasToken` keeps the loader from requiring a certificate.
   const { endpoints, ca } = loadProfile(site.profile, /* hasToken */ true);
-  const settings = stringify({ endpoints, ca, cert: certificate, key: privateKey }, { lineWidth: 0 });
+  const settings = stringify(
+    { endpoints, ca, cert: certificate, key: privateKey, readers_ca: readersCa },
+    { lineWidth: 0 },
+  );
   return writePrivate(
     file,
     `# The profile of ${name}. It contains a private key: keep it secret.\n${settings}`,
@@ -225,10 +230,10 @@ export const addUser = async (
         issuedAtMs,
       );
       // Append the CA's certificate, which the user needs to verify the readers of sealed values.
-      await writeProfile(file, site, name, {
-        ...issued,
-        certificate: `${issued.certificate}${authority.certificate}`,
-      });
+      const credentials = { ...issued, certificate: `${issued.certificate}${authority.certificate}` };
+      const puppetCa = join(directory, 'ca', 'puppet.pem');
+      const readersCa = existsSync(puppetCa) ? authority.certificate + readTextFile(puppetCa) : undefined;
+      await writeProfile(file, site, name, credentials, readersCa);
     });
   }
   if (options.json === true) {

@@ -84,6 +84,22 @@ describe('a password', () => {
     },
   );
 
+  test('that has expired before it reached a node keeps the run from being resumed', async () => {
+    const record = nodeRecordOf({ takes: ['task'], knows: ['task'], catalogKey });
+    const cluster = new FakeCluster({ web1: record, web2: record }, () => ({ outcome: 'failed', runs: [] }));
+    const options = { workingDirectory: directory.path, client: cluster.client };
+    const step = 'task: shop::set, targets: web*, concurrency: 1, parameters: { word: $word }';
+    write('two.yaml', `parameters: { word: { type: String } }\nsteps: [{ name: a, ${step} }]`);
+    await runCommand(['plan', 'run', 'two.yaml', 'word=@password.txt'], options);
+    const resume = ['plan', 'resume', cluster.matching('plans/*/runs/*')[0]?.key.split('/').at(-1) ?? ''];
+    expect((await runCommand(resume, options)).code).toBe(3);
+    for (const { key } of cluster.matching('shared/**')) cluster.futures.delete(key);
+    expect(await runCommand(resume, options)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('have expired before they reached web2: start a new run') as string,
+    });
+  });
+
   test('that is typed is encrypted with --sensitive', async () =>
     expect(await outcomeOf(...task, 'word=hunter2', '--sensitive', 'word')).toEqual(encrypted));
 

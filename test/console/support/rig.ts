@@ -13,7 +13,7 @@ import {
 import { readConsoleSettings } from '../../../src/cli/configuration/console/read.ts';
 import { addConsoleToFile } from '../../../src/cli/console/policy-file.ts';
 import { readServerConfiguration, readServerFiles } from '../../../src/cli/daemons/server-files.ts';
-import { connect, loadProfile, type Client } from '../../../src/client/index.ts';
+import { connectWithProfile, type Client } from '../../../src/client/index.ts';
 import type { ConsoleOptions } from '../../../src/console/console.ts';
 import { createLoginLink, newConsoleKey, startConsole } from '../../../src/console/index.ts';
 import { siteKey } from '../../../src/console/logins/links.ts';
@@ -150,7 +150,7 @@ export class Rig {
 
   /** A client of the administrator, or of another profile. */
   async connect({ profile = this.path('admin.yaml') }: { readonly profile?: string } = {}): Promise<Client> {
-    const client = connect(loadProfile(profile));
+    const client = connectWithProfile(profile);
     this.atEnd(() => client.close());
     return client;
   }

@@ -214,6 +214,25 @@ describe('a mark', () => {
     expect(await site.complete(await site.start(listed))).toEqual(inOrder);
   });
 
+  test('is not set by a step that passes failed nodes, unless it is interrupted', async () => {
+    const site = await Site.begin(planOf(limited('backup')).replace('lockstep: true', 'lockstep: false'));
+    const failed = await site.start(listed);
+    await site.finish(failed, 1);
+    await site.finish(failed, 1, 'failed');
+    const next = await site.start(listed);
+    expect(site.working(next)).toEqual(['web1']);
+    await site.finish(next, 1);
+    await site.cancel(next);
+    expect(await site.complete(await site.start())).toEqual(['web2', 'web1']);
+  });
+
+  test('is not cleared by a run that skips the loop', async () => {
+    const [site] = await afterFailure(planOf(limited('fetch'), loop));
+    const fetching = await site.start({ skip: ['web'], beside: true });
+    expect(await site.complete(fetching)).toEqual(['web1', 'web2']);
+    expect(await site.complete(await site.startText('deploy', planOf(loop)))).toEqual(web2First);
+  });
+
   test('keeps the failed run in the store, however many of its plan follow, until it is cleared', async () => {
     const [site, failed] = await afterFailure(planOf(loop), 3);
     const { plans } = site.cluster;
@@ -226,7 +245,8 @@ describe('a mark', () => {
       ]);
     const isStored = async (id: string): Promise<boolean> =>
       (await site.cluster.act(site.admin.client.get(planRunKey('deploy', id), {}))) !== undefined;
-    await site.pass(62 * 60_000);
+    await plans.lose(61 * 60_000);
+    await site.pass(60_000);
     expect([await isStored(failed.run), await isStored('r0')]).toEqual([true, false]);
     await loseLeader(site);
     expect(await site.complete(await site.start())).toEqual(web2First);

@@ -11,6 +11,7 @@ import {
   writePlanResult,
   type OrderResult,
   type Step,
+  resumedRun,
 } from '../../../src/orchestration/plans/index.ts';
 import { turnMoveOperations } from '../../../src/orchestration/orchestrator/runs/turn-writes.ts';
 import {
@@ -121,7 +122,7 @@ test('a node that is not healthy keeps its turn, and the run that resumes the pl
   await programAsks('web9');
   expect(await seekers()).toEqual(['web1 keeps: step patch of release (r1): no quorum', 'web9 waits']);
   cluster.nodes.behave = () => changed;
-  await cluster.start(runOf(plan, { resumes: { run: 'r1', done: {} } }), 'r2');
+  await cluster.start(resumedRun(runOf(plan), 'r1', cluster.resultOf() ?? expect.unreachable()), 'r2');
   await cluster.until('the run goes on with the node', has('web1/patch.1'));
   expect(await seekers()).toEqual(['web9 has', 'web2 waits']);
   await programGivesBack('web9');

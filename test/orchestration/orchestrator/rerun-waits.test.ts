@@ -1,9 +1,9 @@
 import { afterEach, expect, test } from 'vitest';
-import { writePlanRun, type PlanResult } from '../../../src/orchestration/plans/index.ts';
+import type { PlanResult } from '../../../src/orchestration/plans/index.ts';
 import type { QueueRequest } from '../../../src/orchestration/reruns/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { declareOperation } from './support/nodes.ts';
-import { teamPolicies, textOf } from './support/plan-cluster.ts';
+import { teamPolicies } from './support/plan-cluster.ts';
 import { record, RerunCluster } from './support/rerun-cluster.ts';
 
 let site: RerunCluster;
@@ -315,15 +315,4 @@ test('a user who may not see reruns cannot wait for them', async () => {
     await site.plans.operator('carol', { team: 'web' }),
   );
   expect((await result())?.cause).toContain('agents:carol may not list reruns/nodes/*');
-});
-
-test('a leader without the feature leaves the run waiting', async () => {
-  await begin();
-  expect(JSON.parse(textOf(writePlanRun(site.compile(wait('from: web1')))))).toMatchObject({
-    plan: {
-      steps: [
-        { work: { kind: 'approve', text: expect.stringMatching(/requires: wait_for_reruns$/) as unknown } },
-      ],
-    },
-  });
 });

@@ -23,6 +23,7 @@ import { knownNodes } from '../nodes/known-nodes.ts';
 import { besideIsPublishers } from '../publications/known-publications.ts';
 import { requestedRun, sendRequest } from '../publications/request.ts';
 import { readFinalResult } from './cancellation-record.ts';
+import { refuseExpiredPayloads } from './expired-payloads.ts';
 import type { RunAddress } from './followed-run.ts';
 import { remainingWork, type RemainingStep } from './remaining-steps.ts';
 import { launchRun } from './start.ts';
@@ -118,6 +119,7 @@ export const resumeRun = async (
   refuseSigned(earlierRun.plan.steps);
   if (derived !== undefined && earlierRun.publication !== undefined)
     refuseOutdated(run, finished, resultFuture);
+  await refuseExpiredPayloads(context, run, finished);
   const newRun = resumedRun(beside === true ? { ...earlierRun, beside } : earlierRun, run, result, producer);
   const preview = {
     startedBy: principalDisplayName(producer),

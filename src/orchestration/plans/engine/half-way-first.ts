@@ -27,12 +27,13 @@ const isInNormalCourse = (step: Step): boolean => !isRecoveryStep(step) && step.
 
 /**
  * The steps that take a node which was left half-way in the step `leftIn`: that step, any loop, or else the node's last limited step. Another
- * limited step may be only a throttled download.
+ * limited step may be only a throttled download, and so may the last one of a run that skips steps.
  */
 export const takingSteps = (run: PlanRun, node: string, leftIn: string): readonly Step[] => {
   const own = workingSteps(run).filter((step) => targetSetOf(step).has(node));
   const taking = own.filter((step) => isLoop(step) || step.name === leftIn);
-  return taking.some(isInNormalCourse) ? taking : [...taking, ...own.filter(isInNormalCourse).slice(-1)];
+  if (taking.some(isInNormalCourse) || run.skip.length > 0) return taking;
+  return [...taking, ...own.filter(isInNormalCourse).slice(-1)];
 };
 
 const nodesIn = (left: readonly LeftHalfWay[]): ReadonlySet<string> =>

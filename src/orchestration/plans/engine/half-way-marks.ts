@@ -66,6 +66,10 @@ const loopsByNode = (run: PlanRun): ReadonlyMap<string, string> => {
 const guardsService = (step: Step): boolean =>
   isLoop(step) || step.concurrency === 1 || takesMembersDown(step);
 
+/** Its own run passes failed nodes, as with `lockstep: false`, so they need not hold up the next run either. */
+const passesFailedNodes = (step: Step): boolean =>
+  !isLoop(step) && step.maxFailures === undefined && step.turn === undefined;
+
 export class HalfWayMarks {
   /** By node. No list is empty. */
   readonly #marks: Map<string, readonly Mark[]>;
@@ -126,8 +130,10 @@ export class HalfWayMarks {
     const begun = new Set(steps.flatMap((one) => one.begun));
     // An inherited node has its mark from the earlier run, and a newer run may have cleared that.
     const standsIn = run.resumes !== undefined && !source.isStored(run.resumes.run);
-    for (const { step, halfWay } of steps)
+    for (const { step, halfWay } of steps) {
+      if (result.outcome === 'failed' && passesFailedNodes(step)) continue;
       for (const node of halfWay) if (standsIn || begun.has(node)) this.#set(node, markOf(step.name, node));
+    }
     for (const { run: leftBy, step, nodes } of result.stoppedFor ?? [])
       for (const node of nodes) {
         const isNamed = (mark: Mark): boolean => mark.run === leftBy;
@@ -184,7 +190,7 @@ export class HalfWayMarks {
       for (const node of hasSucceeded ? answeredNodes(rolled, result) : begun) {
         const isTaken = (mark: Mark): boolean =>
           mark.plan === plan
-            ? hasSucceeded || takingSteps(run, node, mark.step).includes(step)
+            ? takingSteps(run, node, mark.step).includes(step)
             : mark.isShared && isFromLeader && isLoop(step);
         if (!unfinished.has(node)) this.#clear(node, (mark) => mark.atMs <= timeOn(node) && isTaken(mark));
       }

@@ -114,10 +114,18 @@ const runsNextOperand = ({ program, arguments: words }: Invocation): boolean => 
   return isSqlite(program) ? operandsIn(words).length > 0 : runsItsOperands(program);
 };
 
+/** In `python3 manage.py -e TEXT`, the option is the script's. */
+const runsScript = (program: string, firstArgument = '-'): boolean =>
+  isLanguage(program) && /^[\w./][^$]*\.(?:py|pl|rb|php|lua|[cm]?js)$/.test(firstArgument);
+
 /** The program that runs the unfinished word as code, unless the value is all of that code. */
 const runnerOfArgument = ({ words, word }: OpenCommand, textAfter: string): string | undefined => {
   const runnerOfOption = (option: string): string | undefined =>
-    words.findLast((one) => codeOptions.some(([isProgram, form]) => isProgram(one) && form.test(option)));
+    words.findLast(
+      (one, at) =>
+        !runsScript(one, words[at + 1]) &&
+        codeOptions.some(([isProgram, form]) => isProgram(one) && form.test(option)),
+    );
   const [attached, quote = '', longOption, shortOption] = attachedOption.exec(word) ?? [];
   const startOfCode = attached === undefined ? word : quote + word.slice(attached.length);
   const runnerOfAttached = runnerOfOption(longOption ?? shortOption ?? '');

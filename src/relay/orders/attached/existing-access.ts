@@ -24,6 +24,7 @@ const existingAt = (path: Buffer): Stats | undefined => {
   }
 };
 
+const setuid = 0o4000;
 const setgid = 0o2000;
 
 /** Whether this process can give these IDs to a file that it creates in `parent`. */
@@ -62,7 +63,11 @@ export const accessKeeper = (
       throw new TransferError(
         `${pathIn(shownRoot, path).toString()} belongs to ${existing.uid}:${existing.gid}, which only a relay that runs as root can keep: to change that, upload with --owner, or owner in a plan`,
       );
-    // New content must not inherit setuid or setgid. For a directory, setgid and sticky only concern its entries.
+    // For a directory, setgid and sticky only concern its entries.
+    if (!setsMode && isDirectory !== true && (existing.mode & (setuid | setgid)) !== 0)
+      throw new TransferError(
+        `${pathIn(shownRoot, path).toString()} is setuid or setgid, which new content must not inherit: to drop that, upload with --mode, or mode in a plan`,
+      );
     const mode = existing.mode & (isDirectory === true ? 0o3777 : 0o777);
     return { owner: owner ?? existing, ...(!setsMode && { mode }) };
   };

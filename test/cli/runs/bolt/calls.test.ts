@@ -68,6 +68,7 @@ const client = (): Partial<CommandClient> => {
   return {
     ...fake,
     clock: () => store.clock(),
+    openStream: (request) => store.openStream(request),
     batch: (operations, options) => (isForNode(operations[0]?.key) ? store : fake).batch(operations, options),
     await: (wanted, options) => (isForNode(wanted.anyOf[0]?.[0]) ? store : fake).await(wanted, options),
     sealPackage: (content) =>

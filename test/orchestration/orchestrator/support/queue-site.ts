@@ -20,14 +20,14 @@ import { PublishingCluster } from './publishing.ts';
 
 export const one = `parameters: { node: { type: String } }
 steps:
-  - { name: drain, command: drain, targets: $node }
+  - { name: drain, command: drain, repeat_on_resume: false, targets: $node }
   - { name: enable, command: enable, targets: $node }`;
 const header = 'lockstep: true\nparameters: { nodes: { type: TargetSpec, default: "web*" } }\n';
 export const loop = '{ name: web, plan: one, for_each: { node: $nodes } }';
 export const limited = (name: string, more = ''): string =>
-  `{ name: ${name}, command: ${name}, targets: $nodes, concurrency: 1, wait_for_all: true${more} }`;
+  `{ name: ${name}, command: ${name}, targets: $nodes, concurrency: 1, wait_for_all: true, repeat_on_resume: false${more} }`;
 export const plain = (name: string, node: string): string =>
-  `{ name: ${name}, command: ${name}, targets: ${node} }`;
+  `{ name: ${name}, command: ${name}, targets: ${node}, repeat_on_resume: false }`;
 export const cleanup = (node: string): string =>
   `{ name: clear, command: clear, targets: ${node}, always: true }`;
 export const ask = '{ name: ask, approve: Go? }';

@@ -85,6 +85,7 @@ test.each([
   ['mysql -p"$v" --user="$v" -e status', "o'neil"],
   ['python3 deploy.py "--name=$v" <<END\nname $v\nEND', "o'neil"],
   [`awk -v name="$v" '{ print name }' "/srv/$v"`, "o'neil"],
+  ['python3 manage.py notify -e "release $v"', "o'neil"],
   ['sed -i 1d "/srv/$v"', "o'neil"],
   ['sqlite3 "/srv/$v.db" vacuum', "o'neil"],
   ['echo "ann:$v" | chpasswd; cat a.sql | psql', "o'neil"],
