@@ -38,18 +38,19 @@ describe('a change of access', () => {
   });
 });
 
-test('policies with a newer rule are applied after a lost server of unknown version is replaced', async () => {
+test('policies with a quota are applied while a server that was never in touch is lost', async () => {
   const lost: Fault = { atMs: 100, kind: 'flip_bit', target: 1, salt: 4 };
   const faults: readonly Fault[] = [
     lost,
     { atMs: 5000, kind: 'apply_policies', restrictions: [[1, 'three_keys']] },
   ];
   const lines: string[] = [];
-  const { failure } = await run(planOf(100, { faults }), { sink: (line) => void lines.push(line) });
+  const { failure, statistics } = await run(planOf(100, { faults }), {
+    sink: (line) => void lines.push(line),
+  });
   expect(failure).toBeUndefined();
-  expect(lines.some((line) => line.includes('ACCESS_REFUSED: server-1 (member 1) is unreachable'))).toBe(
-    true,
-  );
+  expect(statistics.faults['apply_policies']).toBe(1);
+  expect(lines.filter((line) => line.includes('ACCESS_REFUSED'))).toEqual([]);
 });
 
 test('the description of open requests includes those of the access operator', async () => {

@@ -123,7 +123,8 @@ test('a node that is not healthy keeps its turn, and the run that resumes the pl
   expect(await seekers()).toEqual(['web1 keeps: step patch of release (r1): no quorum', 'web9 waits']);
   cluster.nodes.behave = () => changed;
   await cluster.start(resumedRun(runOf(plan), 'r1', cluster.resultOf() ?? expect.unreachable()), 'r2');
-  await cluster.until('the run goes on with the node', has('web1/patch.1'));
+  await cluster.until('the run goes on with the node', () => cluster.nodes.orders.length > 1);
+  expect(cluster.nodes.orders).toEqual(['web1/patch.1', 'web1/patch.1']);
   expect(await seekers()).toEqual(['web9 has', 'web2 waits']);
   await programGivesBack('web9');
   await cluster.end('r2');

@@ -16,6 +16,7 @@ import { mentions } from '../product-messages.ts';
 const check = 'approvals';
 
 interface Control {
+  readonly step: string;
   readonly rule: ApprovalRule;
   readonly requester: string;
   askedAt?: number;
@@ -36,9 +37,11 @@ export class ApprovalChecks {
     const part = parsePlanOrOrderKey(key);
     if (part?.kind === 'run') {
       const read = readPlanRun(value);
-      const rule = read.ok ? read.value.plan.steps.map(approvalRuleOf).find(Boolean) : undefined;
-      if (rule !== undefined)
+      const step = read.ok ? read.value.plan.steps.find(approvalRuleOf) : undefined;
+      const rule = step && approvalRuleOf(step);
+      if (step !== undefined && rule !== undefined)
         this.#controls.set(part.run, {
+          step: step.name,
           rule,
           requester: producer,
           approvers: new Set(),
@@ -48,7 +51,8 @@ export class ApprovalChecks {
     const control = part && this.#controls.get(part.run);
     if (control === undefined) return;
     const { rule, approvers, refusers } = control;
-    if (part?.kind === 'question') control.askedAt ??= revision;
+    // The run's place in the queue has the question key of another step.
+    if (part?.kind === 'question' && part.step === control.step) control.askedAt ??= revision;
     else if (part?.kind === 'answer') this.#answered(control, future);
     else if (part?.kind === 'order' && approvers.size < rule.count)
       violated(check, `${key} came with ${approvers.size} of ${rule.count} approvals`);
