@@ -6,7 +6,7 @@
  */
 import { checkReport, checkTimeMsMax } from '../../orchestration/operations/index.ts';
 import type { PlanFindings } from '../../orchestration/operations/index.ts';
-import { abbreviatedList, uncheckedText, untriedText } from '../../orchestration/plans/index.ts';
+import { abbreviatedList, uncheckedText } from '../../orchestration/plans/index.ts';
 import type { AwaitedKey } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
@@ -43,11 +43,10 @@ const guaranteeText = (findings: PlanFindings): string => {
 };
 
 const verdictText = (findings: PlanFindings): string => {
-  const { isSound, neverRun, trouble, ifFails: simulatedFailures } = findings.soundness;
+  const { isSound, neverRun, trouble } = findings.soundness;
   if (trouble !== undefined) return 'The plan can get stuck:';
   if (neverRun.length > 0) return `These steps can never run: ${neverRun.join(', ')}`;
-  if (isSound !== true)
-    return `Undecided: no problem was found within ${checkTimeMsMax / 1000} s, or in ${simulatedFailures.length} simulated failures.`;
+  if (isSound !== true) return `Undecided: no problem was found within ${checkTimeMsMax / 1000} s.`;
   if (findings.catalogs.all === 0) return guaranteeText(findings);
   return `${guaranteeText(findings)}\n${coverageText(findings.catalogs)}`;
 };
@@ -62,11 +61,9 @@ const writeVerdict = (output: OutputStream, findings: PlanFindings): void => {
   for (const line of details) output.write(`  ${escapeForTerminal(line)}\n`);
 };
 
-const failureEffectLines = ({ ifFails, untried }: PlanFindings['soundness']): readonly string[] => {
+const failureEffectLines = ({ ifFails }: PlanFindings['soundness']): readonly string[] => {
   const width = Math.max(...ifFails.map(({ step }) => step.length), 0);
-  const lines = ifFails.map(({ step, effect }) => `${step.padEnd(width)}  ${effect}`);
-  if (untried.length > 0) lines.push(`unknown: ${untriedText(untried)}`);
-  return lines;
+  return ifFails.map(({ step, effect }) => `${step.padEnd(width)}  ${effect}`);
 };
 
 const uncheckedLines = ({ soundness, catalogs, runtimeKeys }: PlanFindings): readonly string[] => {

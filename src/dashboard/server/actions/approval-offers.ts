@@ -58,7 +58,7 @@ export const approvalOffers = (
   const actions: Action[] = [];
   if (mayApprove) {
     // Sentences about the run as a whole (`terms`) and about its steps, for the approver to review.
-    const { terms, steps } = runPreview(state.facts.run, Date.now);
+    const { terms, steps } = runPreview(state.facts.run);
     actions.push({
       request: {
         name: 'approve',

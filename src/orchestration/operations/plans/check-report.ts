@@ -1,5 +1,5 @@
 /** The findings of a check as plain JSON data: what `plan check --json` prints, and what programs get. */
-import { uncheckedText, untriedText } from '../../plans/index.ts';
+import { uncheckedText } from '../../plans/index.ts';
 import type { AwaitedKey, PlanSoundness } from '../../plans/index.ts';
 import type { PlanFindings } from './check.ts';
 
@@ -53,12 +53,6 @@ export const checkReport = (findings: PlanFindings): CheckReport => {
     keys: keys.awaited,
     problems: [...keys.problems, ...keptTurnProblems],
     warnings: findings.warnings,
-    unknown: [
-      ...keys.unknown,
-      ...waitsOutsideCatalogs,
-      ...keywordsHidingWaits,
-      ...skippedOffline,
-      ...(soundness.untried.length > 0 ? [untriedText(soundness.untried)] : []),
-    ],
+    unknown: [...keys.unknown, ...waitsOutsideCatalogs, ...keywordsHidingWaits, ...skippedOffline],
   };
 };

@@ -21,7 +21,7 @@ export const openQuestions = async (
   context: OperationContext,
   { plan, run }: RunAddress,
 ): Promise<readonly ApprovalPreview[]> => {
-  const { client, timeoutMs, now } = context;
+  const { client, timeoutMs } = context;
   const key = planRunKey(plan, run);
   const [runFuture, futuresBelow] = await Promise.all([
     client.get(key, { timeoutMs }),
@@ -36,7 +36,7 @@ export const openQuestions = async (
   if (hasRunFinished || stepsWithQuestion.length === 0) return [];
   // A question that is no longer open has no preview.
   return stepsWithQuestion.flatMap(
-    (step) => approvalPreview(facts, { step, startedBy: runFuture.producer, now }) ?? [],
+    (step) => approvalPreview(facts, { step, startedBy: runFuture.producer }) ?? [],
   );
 };
 

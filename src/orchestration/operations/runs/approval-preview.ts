@@ -50,18 +50,14 @@ export interface ApprovalPreview {
 
 /** The latest time that a `Date` can hold. */
 const dateMsMax = 8.64e15;
-const effectsMsMax = 2000;
 
 const effectsCache = new WeakMap<PlanRun, ReadonlyMap<string, string>>();
 
-/** What each step's failure leads to, by step name. Working that out is slow, so it has a time limit and is cached. */
-const effectsOf = (run: PlanRun, now: () => number): ReadonlyMap<string, string> => {
+/** What each step's failure leads to, by step name. It is cached, because a page asks again after each change. */
+const effectsOf = (run: PlanRun): ReadonlyMap<string, string> => {
   const cachedEffects = effectsCache.get(run);
   if (cachedEffects !== undefined) return cachedEffects;
-  const untilMs = now() + effectsMsMax;
-  const { ifFails, untried } = failureEffects(run, () => now() > untilMs);
-  const effects = new Map(ifFails.map(({ step, effect }) => [step, effect]));
-  for (const step of untried) effects.set(step, 'unknown, because the plan is too large to simulate in time');
+  const effects = new Map(failureEffects(run).map(({ step, effect }) => [step, effect]));
   effectsCache.set(run, effects);
   return effects;
 };
@@ -102,8 +98,8 @@ const termsOfRun = ({ plan, noop, skip, resumes, untilMs, publication }: PlanRun
 };
 
 /** All that a run does. If it resumes an earlier run, the work that is already complete is omitted. */
-export const runPreview = (run: PlanRun, now: () => number): Pick<ApprovalPreview, 'terms' | 'steps'> => {
-  const effects = effectsOf(run, now);
+export const runPreview = (run: PlanRun): Pick<ApprovalPreview, 'terms' | 'steps'> => {
+  const effects = effectsOf(run);
   const steps = remainingSteps(run).map((step): PreviewedStep => {
     const { name, targets } = step;
     const ifFails = effects.get(name);
@@ -124,15 +120,7 @@ export const runPreview = (run: PlanRun, now: () => number): Pick<ApprovalPrevie
  */
 export const approvalPreview = (
   facts: RunFacts,
-  {
-    step: name,
-    startedBy,
-    now,
-  }: {
-    readonly step: string;
-    readonly startedBy: string;
-    readonly now: () => number;
-  },
+  { step: name, startedBy }: { readonly step: string; readonly startedBy: string },
 ): ApprovalPreview | undefined => {
   const { run } = facts;
   const approvalStep = run.plan.steps.find((step) => step.name === name);
@@ -143,7 +131,7 @@ export const approvalPreview = (
   const hasRunFinished = facts.result !== undefined;
   const isDecided = facts.approvals.has(name);
   if (hasRunFinished || isDecided) return undefined;
-  const { terms, steps } = runPreview(run, now);
+  const { terms, steps } = runPreview(run);
   return {
     plan: facts.plan,
     run: facts.id,

@@ -1,69 +1,57 @@
-/** Describes the effect of a step's failure. The sentence states as certain only what happened in all trials. */
-import type { StepEnding, TrialRun } from './trial-runs.ts';
-
-export interface Trial {
-  /** The same run without the step's failure. */
-  readonly baseline: TrialRun;
-  readonly run: TrialRun;
-  /** The steps that started on a node that had failed. */
-  readonly stepsOnFailedNodes: ReadonlySet<string>;
-}
+/** Puts the effect of a step's failure into a sentence. */
+import { groupBy } from '../../../lib/collections/index.ts';
+import type { Subject } from './forecast-levels.ts';
+import type { LevelOutcome } from './forecast.ts';
 
 /** Each in the singular and the plural. */
 const verbs = {
-  ok: ['runs', 'run'],
-  failed: ['also fails', 'also fail'],
+  runs: ['runs', 'run'],
   skipped: ['is skipped', 'are skipped'],
-  'left out': ['is not needed', 'are not needed'],
+  excluded: ['is not needed', 'are not needed'],
   never: ['does not run', 'do not run'],
   elsewhere: ['can still run on other nodes', 'can still run on other nodes'],
   maybe: ['may run', 'may run'],
   mayFail: ['may also fail', 'may also fail'],
 } as const;
-type Effect = keyof typeof verbs;
 
-/** Undefined if the failure makes no difference to the step. */
-const effectOn = (step: string, trials: readonly Trial[]): Effect | undefined => {
-  const finished = trials.filter(({ run }) => run.endings.has(step));
-  if (finished.every(({ run, baseline }) => run.endings.get(step) === baseline.endings.get(step)))
-    return undefined;
-  const endings = new Set<StepEnding>(finished.flatMap(({ run }) => run.endings.get(step) ?? []));
-  const [first] = endings;
-  if (endings.size === 1 && first !== 'partly') return first;
-  if (endings.has('failed')) return 'mayFail';
-  if (!endings.has('ok') && !endings.has('partly')) return 'never';
-  const avoidsFailedNodes = trials.every(
-    ({ baseline, stepsOnFailedNodes }) =>
-      baseline.endings.get(step) === 'ok' && !stepsOnFailedNodes.has(step),
-  );
-  return avoidsFailedNodes && !endings.has('left out') ? 'elsewhere' : 'maybe';
-};
+export type Claim = keyof typeof verbs;
 
-/** Inside a `loop`, the outcomes are those of the node's iteration. */
-const outcomeText = (trials: readonly Trial[], loop: string | undefined): string => {
-  const outcomes = new Set(trials.map(({ run }) => run.outcome));
-  if (outcomes.has('stuck')) return outcomes.size === 1 ? 'the plan gets stuck' : 'the plan may get stuck';
-  const onlyOutcome = outcomes.has('failed') ? 'fails' : 'succeeds';
-  const verb = outcomes.size > 1 ? 'may fail' : onlyOutcome;
-  return loop === undefined ? `the plan ${verb}` : `this node ${verb} in ${loop}`;
+export const startsNowhere = (claim: Claim | undefined): boolean =>
+  claim === 'skipped' || claim === 'excluded' || claim === 'never';
+
+export interface Effect {
+  /** The step that fails, and the loop around it. */
+  readonly subject: Subject;
+  readonly loop: string | undefined;
+  /** For each other step of its level. Undefined: not affected. */
+  readonly claims: ReadonlyMap<string, Claim | undefined>;
+  readonly outcome: LevelOutcome;
+}
+
+/** What holds for all iterations that have the step. */
+const commonClaim = (step: string, effects: readonly Effect[]): Claim | undefined => {
+  const claims = effects.filter((one) => one.claims.has(step)).map((one) => one.claims.get(step));
+  if (new Set(claims).size === 1) return claims[0];
+  if (claims.every(startsNowhere)) return 'never';
+  return claims.includes('mayFail') ? 'mayFail' : 'maybe';
 };
 
 const listText = (names: readonly string[]): string =>
   names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
 
-/** Such as 'restart is skipped; rollback runs; the plan fails'. */
-export const failureText = (
-  otherSteps: readonly string[],
-  trials: readonly Trial[],
-  loop?: string,
-): string => {
-  const stepsByEffect = new Map<Effect, string[]>();
-  for (const step of otherSteps) {
-    const effect = effectOn(step, trials);
-    if (effect !== undefined) stepsByEffect.set(effect, [...(stepsByEffect.get(effect) ?? []), step]);
-  }
-  const stepTexts = [...stepsByEffect].map(
-    ([effect, names]) => `${listText(names)} ${verbs[effect][names.length === 1 ? 0 : 1]}`,
+const loopStopTexts = ({ isLoop, stopsAbove }: Subject): readonly string[] => {
+  if (!isLoop || stopsAbove === Infinity) return [];
+  return [`no further node starts${stopsAbove === 0 ? '' : ` once ${stopsAbove + 1} have failed`}`];
+};
+
+/** Such as 'restart is skipped; rollback runs; the plan fails'. A step inside a loop has one effect for each kind of iteration. */
+export const failureText = (effects: readonly [Effect, ...Effect[]]): string => {
+  const [{ subject, loop, outcome }] = effects;
+  const steps = new Set(effects.flatMap(({ claims }) => [...claims.keys()]));
+  const stepTexts = [...groupBy(steps, (step) => commonClaim(step, effects))].flatMap(([claim, names]) =>
+    claim === undefined ? [] : `${listText(names)} ${verbs[claim][names.length === 1 ? 0 : 1]}`,
   );
-  return [...stepTexts, outcomeText(trials, loop)].join('; ');
+  const verb = effects.every((one) => one.outcome === outcome) ? outcome : 'may fail';
+  const outcomeText = loop === undefined ? `the plan ${verb}` : `this node ${verb} in ${loop}`;
+  return [...loopStopTexts(subject), ...stepTexts, outcomeText].join('; ');
 };

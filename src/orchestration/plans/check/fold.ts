@@ -42,62 +42,6 @@ export const foldedPlan = (plan: Plan, catalogs: KnownValues): FoldedPlan => {
   };
 };
 
-/** Enough targets to fail a step while its slots are in use, and then to fail a step that runs only after that failure. */
-const targetsToExceedLimits = (steps: readonly Step[]): number => {
-  const limits = steps.map(limitsOf);
-  const largest = (numbers: readonly number[]): number => Math.max(0, ...numbers.filter(Number.isFinite));
-  const tolerated = limits.map(({ failuresMaxToSucceed }) => failuresMaxToSucceed);
-  const firstCondition = steps.findIndex(({ when }) => when.length > 0);
-  const toleratedAfterFailure = firstCondition < 0 ? [] : tolerated.slice(firstCondition);
-  const atOnce = largest(
-    limits.filter((one) => one.failuresMaxToContinue < Infinity).map((one) => one.atOnce),
-  );
-  return largest(tolerated) + 1 + largest(toleratedAfterFailure) + 1 + Math.max(atOnce, 1);
-};
-
-/**
- * Lowers the failure limits, and keeps how they compare. A group above all limits exceeds them at any size, so it is enough to keep their
- * order, with room between them for all smaller groups. A limit that tolerates the failures of two steps with the next lower one still does,
- * and two or three steps that tolerate a higher limit's failures between them still do. For example, 12 and 50 become 3 and 8.
- */
-const withLowFailureLimits = (steps: readonly Step[], groups: Groups): readonly Step[] => {
-  const limits = failureLimitsOf(steps);
-  const highest = limits.at(-1) ?? 0;
-  const nodesInSmallGroups = groups.filter(({ length }) => length <= highest + 1).flat().length;
-  const lowered = new Map<number, number>();
-  let [previous, low] = [0, 0];
-  for (const limit of limits) {
-    const room = limit >= 2 * (previous + 1) ? Math.max(low + 2, 3) : 2;
-    low += Math.min(limit - previous, room + nodesInSmallGroups);
-    lowered.set(limit, low);
-    previous = limit;
-  }
-  return steps.map((step) =>
-    withLimits(step, (limit, kind) =>
-      kind === 'failures' && limit < step.targets.length ? (lowered.get(limit) ?? limit) : limit,
-    ),
-  );
-};
-
-/** The distinct numbers of failures that the steps tolerate, in ascending order. */
-export const failureLimitsOf = (steps: readonly Step[]): readonly number[] =>
-  [...new Set(steps.map((step) => limitsOf(step).failuresMaxToSucceed))]
-    .filter(Number.isFinite)
-    .sort((one, other) => one - other);
-
-/** The cost of a simulated run grows with the square of its targets. */
-const keptPerGroupMax = 256;
-
-/** Reduces the step's limits in proportion to its targets. A limit that could be reached stays that way. */
-const thinnedStep = (step: Step, keptNodes: ReadonlySet<string>): Step => {
-  const targets = step.targets.filter((node) => keptNodes.has(node));
-  const share = targets.length / step.targets.length;
-  return withLimits({ ...step, targets }, (limit, kind) => {
-    if (limit >= step.targets.length) return limit;
-    return Math.max(Math.min(Math.ceil(limit * share), targets.length - 1), kind === 'work' ? 1 : 0);
-  });
-};
-
 type Groups = readonly (readonly string[])[];
 
 /** The first nodes of each group. A wait for a whole group ends only with its last node. */
@@ -127,42 +71,6 @@ const loopsWithRelevantOrder = (plan: Plan, catalogs: KnownValues, groups: Group
   });
 };
 
-/**
- * Like `foldedPlan`, but keeps enough targets of each group to exceed every limit, so that a step's failure has the same
- * effect as in the whole plan. Only limits that must stay above about a hundred are reduced in proportion to the groups.
- * `doneTargets` has,
- * by step, the targets that a resumed run does not repeat. `representatives` has one node of each group.
- */
-export const trimmedPlan = (
-  original: Plan,
-  catalogs: KnownValues,
-  doneTargets: ReadonlyMap<string, ReadonlySet<string>>,
-): Pick<FoldedPlan, 'plan' | 'catalogValues'> & { readonly representatives: ReadonlySet<string> } => {
-  const allGroups = interchangeableGroups(original, catalogs, doneTargets);
-  const plan = { ...original, steps: withLowFailureLimits(original.steps, allGroups) };
-  const share = Math.min(1, keptPerGroupMax / targetsToExceedLimits(plan.steps));
-  const keepsLast = loopsWithRelevantOrder(plan, catalogs, allGroups).length > 0;
-  const groups = allGroups.map((nodes) => [
-    ...keptOf([nodes], Math.max(Math.ceil(nodes.length * share), 3), keepsLast),
-  ]);
-  const thinnedNodes = new Set(groups.flat());
-  const thinnedSteps =
-    share === 1 ? plan.steps : stepsFor(plan, thinnedNodes).map((step) => thinnedStep(step, thinnedNodes));
-  const keptNodes = keptOf(groups, targetsToExceedLimits(thinnedSteps), keepsLast);
-  const steps = stepsFor({ ...plan, steps: thinnedSteps }, keptNodes).map((step) => {
-    const targets = step.targets.filter((node) => keptNodes.has(node));
-    const { atOnce, failuresMaxToContinue } = limitsOf(step);
-    // Without a failure limit, concurrency matters only because it keeps a target waiting.
-    if (atOnce === Infinity || failuresMaxToContinue < Infinity) return { ...step, targets };
-    return { ...step, targets, concurrency: Math.min(atOnce, Math.max(targets.length - 1, 1)) };
-  });
-  return {
-    plan: { ...plan, steps },
-    catalogValues: foldedCatalogs(catalogs, steps),
-    representatives: new Set(groups.flatMap((nodes) => nodes.slice(0, 1))),
-  };
-};
-
 const isLimited = (step: Step): boolean => {
   const { atOnce, failuresMaxToContinue } = limitsOf(step);
   return atOnce < Infinity || failuresMaxToContinue < Infinity;
@@ -175,23 +83,18 @@ interface Role {
 }
 
 /** The nodes of a loop are in the loop's order. */
-const interchangeableGroups = (
-  plan: Plan,
-  catalogs: KnownValues,
-  doneTargets?: ReadonlyMap<string, ReadonlySet<string>>,
-): Groups => {
+const interchangeableGroups = (plan: Plan, catalogs: KnownValues): Groups => {
   const loopNodes = plan.steps.filter(isLoop).flatMap(({ targets }) => targets);
   const rolesByNode = new Map<string, Role[]>(loopNodes.map((node) => [node, []]));
   for (const { name, line, targets, iteration } of plan.steps)
     for (const node of targets) {
       const catalog = catalogs.get(name)?.get(node);
-      const done = doneTargets?.get(name)?.has(node) === true ? ' (done)' : '';
-      if (node !== iteration?.node) append(rolesByNode, node, { label: name + done, catalog });
+      if (node !== iteration?.node) append(rolesByNode, node, { label: name, catalog });
       if (iteration === undefined) continue;
       // The whole iteration belongs to its node, including what other nodes do for it.
       const target = node === iteration.node ? '*' : node;
       append(rolesByNode, iteration.node, {
-        label: `${sharedNameOf(name)}:${line} on ${target}${done}`,
+        label: `${sharedNameOf(name)}:${line} on ${target}`,
         catalog,
       });
     }

@@ -59,7 +59,7 @@ export const search = (
         return { isDone: true, stuck: { events: pathTo(from), snapshot: from.snapshot }, executed };
       for (const event of movesToTry(simulation, moves)) {
         if (event.kind === 'ends') for (const name of reportedNamesOf(event.job.step)) executed.add(name);
-        const next = simulation.after(from.snapshot, [event]);
+        const next = simulation.after(from.snapshot, event);
         const key = simulation.keyOf(next);
         if (visited.has(key)) continue;
         visited.add(key);

@@ -8,12 +8,11 @@ import { groupBy } from '../../../lib/collections/index.ts';
 import type { OrderFacts, StateFacts } from '../engine/facts.ts';
 import { finishedOrderState } from '../engine/order-state.ts';
 import { preparedRun } from '../engine/prepared-run.ts';
-import { settledTargets } from '../engine/recompare.ts';
 import { dependenciesOf } from '../engine/rules.ts';
 import { runStateOf } from '../engine/run-state.ts';
 import type { RunState } from '../engine/step-state.ts';
 import { isLoop } from '../loops.ts';
-import { isNodeWork, type Plan, type PlanRun, type Step, type StepTurn } from '../plan.ts';
+import { isNodeWork, type Plan, type Step, type StepTurn } from '../plan.ts';
 import { simulatedStep } from './coverage.ts';
 import {
   contentionOf,
@@ -69,7 +68,6 @@ export type Event =
 
 /** The events that are possible in a state. */
 export interface Moves {
-  readonly state: RunState;
   readonly isOver: boolean;
   /** The moves that advance the run. If there are none and the run is not over, it is stuck. */
   readonly progress: readonly Event[];
@@ -88,7 +86,7 @@ const orderFacts: readonly (OrderFacts | undefined)[] = [
 const runId = 'check';
 
 /** The run that the engine sees. Its targets get valid node names, because without a cluster a target can be a pattern such as `web*`. */
-const simulatedRun = (plan: Plan, run: PlanRun | undefined): StateFacts['run'] => {
+const simulatedRun = (plan: Plan): StateFacts['run'] => {
   const names = new Map<string, string>();
   const validNameOf = (target: string): string => {
     const name = names.get(target) ?? `node-${names.size}`;
@@ -100,15 +98,7 @@ const simulatedRun = (plan: Plan, run: PlanRun | undefined): StateFacts['run'] =
     targets: step.targets.map(validNameOf),
     ...(step.iteration && { iteration: { ...step.iteration, node: validNameOf(step.iteration.node) } }),
   }));
-  const simulated = { plan: { ...plan, steps }, noop: false, skip: run?.skip ?? [] };
-  if (run?.resumes === undefined) return simulated;
-  const done = [...settledTargets(run)].map(
-    ([step, nodes]) => [step, [...nodes].flatMap((node) => names.get(node) ?? [])] as const,
-  );
-  return {
-    ...simulated,
-    resumes: { run: run.resumes.run, done: Object.fromEntries(done), changed: run.resumes.changed ?? [] },
-  };
+  return { plan: { ...plan, steps }, noop: false, skip: [] };
 };
 
 /** The jobs get consecutive offsets, in the order of steps and targets. A loop's own step has none. */
@@ -154,11 +144,10 @@ export class Simulation {
   /** Groups of jobs that can be swapped without changing what can happen. */
   readonly #interchangeableGroups: readonly (readonly JobOffsets[])[];
 
-  /** `run` supplies the steps to skip, and the work that an earlier run has done. */
-  constructor(plan: Plan, catalogs: KnownValues, run?: PlanRun) {
+  constructor(plan: Plan, catalogs: KnownValues) {
     const { steps } = plan;
     this.steps = steps;
-    this.#run = simulatedRun(plan, run);
+    this.#run = simulatedRun(plan);
     this.values = new PlanValues(plan, catalogs);
     const contention = contentionOf(plan, this.values);
 
@@ -299,8 +288,9 @@ export class Simulation {
     });
   }
 
-  /** Everything that can happen next. Orders and starts make nothing else due, so a caller may pass the `state` from before them. */
-  movesAt(snapshot: Snapshot, state = this.stateOf(snapshot)): Moves {
+  /** Everything that can happen next. */
+  movesAt(snapshot: Snapshot): Moves {
+    const state = this.stateOf(snapshot);
     const progress: Event[] = [];
     const failures: Event[] = [];
     const due: Job[] = [];
@@ -326,22 +316,18 @@ export class Simulation {
     }
     if (due.length > 0) progress.unshift({ kind: 'orders', jobs: due });
     const isOver = state.currentSteps.every(({ outcome }) => outcome !== undefined);
-    return { state, isOver, progress, failures };
+    return { isOver, progress, failures };
   }
 
-  /** The state after events of different jobs. Of the jobs that compete for a node or a turn, the first ones start. */
-  after(snapshot: Snapshot, events: readonly Event[]): Snapshot {
+  after(snapshot: Snapshot, event: Event): Snapshot {
     const next = snapshot.slice();
-    for (const event of events) {
-      if (event.kind === 'orders') {
-        // A job starts at once, unless it may have to wait for its node or turn.
-        for (const { offset, sharesItsNode, turn } of event.jobs)
-          next[offset] = sharesItsNode || turn !== undefined ? ordered : running;
-      } else if (event.kind === 'publishes') next[this.#offsetOfKey(event.key)] = 1;
-      else if (event.kind === 'ends') next[event.job.offset] = statusOf(event.end);
-      else if (event.kind === 'lacks') next[event.job.offset] = statusOf('failed');
-      else if (this.#canStart(next, event.job)) next[event.job.offset] = running;
-    }
+    if (event.kind === 'orders') {
+      // A job starts at once, unless it may have to wait for its node or turn.
+      for (const { offset, sharesItsNode, turn } of event.jobs)
+        next[offset] = sharesItsNode || turn !== undefined ? ordered : running;
+    } else if (event.kind === 'publishes') next[this.#offsetOfKey(event.key)] = 1;
+    else if (event.kind === 'ends') next[event.job.offset] = statusOf(event.end);
+    else next[event.job.offset] = event.kind === 'lacks' ? statusOf('failed') : running;
     return next;
   }
 

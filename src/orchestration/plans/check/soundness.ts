@@ -5,13 +5,14 @@
  */
 import { sharedNameOf } from '../listed-steps.ts';
 import { isLoop } from '../loops.ts';
-import type { Plan, PlanRun, Step } from '../plan.ts';
+import type { Plan, Step } from '../plan.ts';
 import { dependenciesOf, withTurnAsLimit } from '../engine/rules.ts';
 import { uncheckedKeywords, type UncheckedKeyword } from './coverage.ts';
-import { tryFailures } from './failure-trials.ts';
+import { failureEffects, type FailureEffect } from './failure-effects.ts';
 import { foldedPlan, type FoldedPlan } from './fold.ts';
 import { abbreviatedList } from './key-report.ts';
 import { withUsableNames } from './loop-steps.ts';
+import { runnableSteps } from './runnable-steps.ts';
 import { Simulation, type Event } from './simulation.ts';
 import { search, type SearchOptions } from './search.ts';
 import { explainStuck, jobText } from './stuck.ts';
@@ -29,10 +30,8 @@ export interface PlanSoundness {
   };
   /** Steps that can never run. */
   readonly neverRun: readonly string[];
-  /** What happens if a step fails, for each step that can. */
-  readonly ifFails: readonly { readonly step: string; readonly effect: string }[];
-  /** The steps whose failure was not simulated, for lack of time. */
-  readonly untried: readonly string[];
+  /** What happens if a step fails, for each step that can. Empty if the plan can get stuck, because no step is then certain to run. */
+  readonly ifFails: readonly FailureEffect[];
   /** For each target that remains after folding, the number of equivalent targets that it represents. */
   readonly others: ReadonlyMap<string, number>;
 }
@@ -40,16 +39,7 @@ export interface PlanSoundness {
 export const uncheckedText = ({ keyword, steps, aspect }: UncheckedKeyword): string =>
   `${keyword} in ${steps.length === 1 ? 'step' : 'steps'} ${abbreviatedList(steps)}: ${aspect}`;
 
-export const untriedText = (steps: readonly string[]): string =>
-  `the plan is too large to simulate in time what happens if ${abbreviatedList(steps)} ${steps.length === 1 ? 'fails' : 'fail'}`;
-
-/** The fraction of the time budget for simulating failures, before the search starts. Waits for values make the search slow. */
-const failureTrialsTimeShare = ({ supplies }: PlanValues): number => (supplies.length > 0 ? 0.2 : 0.5);
-
-/**
- * First simulates a few runs per failing step, and then searches exhaustively for what these runs leave open. `knownValues` has what
- * each target's catalog waits for and publishes.
- */
+/** `knownValues` has what each target's catalog waits for and publishes. */
 export const soundnessOfPlan = (
   plan: Plan,
   knownValues: KnownValues,
@@ -57,26 +47,10 @@ export const soundnessOfPlan = (
 ): PlanSoundness => {
   const { plan: limitedPlan, catalogs: catalogValues } = withUsableNames(withTurnLimits(plan), knownValues);
   const folded = foldedPlan(limitedPlan, catalogValues);
-  const simulation = new Simulation(folded.plan, folded.catalogValues);
-  const isTrialTimeOver = (): boolean => options.timeUsed() > failureTrialsTimeShare(simulation.values);
-  const { ifFails, untried, executedSteps } = tryFailures(
-    { plan: limitedPlan, noop: false, skip: [] },
-    catalogValues,
-    isTrialTimeOver,
-  );
-  const unchecked = uncheckedKeywords(plan);
-  const verdict = searchForVerdict(folded, simulation, executedSteps, options);
-  return { ...verdict, ifFails, untried, others: folded.others, unchecked };
-};
-
-/** Only the effect of each failure in this run, which needs no search. */
-export const failureEffects = (
-  run: PlanRun,
-  isTimeOver: () => boolean,
-): Pick<PlanSoundness, 'ifFails' | 'untried'> => {
-  const plan = withTurnLimits(run.plan);
-  const { ifFails, untried } = tryFailures({ ...run, plan }, /* catalogs */ new Map(), isTimeOver);
-  return { ifFails, untried };
+  const verdict = searchForVerdict(folded, runnableSteps(plan, knownValues), options);
+  const ifFails =
+    verdict.trouble === undefined ? failureEffects({ plan, noop: false, skip: [] }, knownValues) : [];
+  return { ...verdict, ifFails, others: folded.others, unchecked: uncheckedKeywords(plan) };
 };
 
 /** A turn limits how many of a step's targets run at once. That limit is first copied into `concurrency`, which folding scales down. */
@@ -86,15 +60,15 @@ const withTurnLimits = (plan: Plan): Plan => {
   return { ...plan, steps };
 };
 
-/** Answers two questions: can a step that waits for values get stuck, and can the steps that no trial has executed run at all? */
+/** Answers two questions: can a step that waits for values get stuck, and can the steps that are not known to be runnable run at all? */
 const searchForVerdict = (
   folded: FoldedPlan,
-  simulation: Simulation,
-  executedInTrials: ReadonlySet<string>,
+  runnable: ReadonlySet<string>,
   options: Omit<SearchOptions, 'isEnough'>,
 ): Pick<PlanSoundness, 'isSound' | 'trouble' | 'neverRun'> => {
+  const simulation = new Simulation(folded.plan, folded.catalogValues);
   const unexecutedSteps = [...new Set(folded.plan.steps.map(({ name }) => sharedNameOf(name)))].filter(
-    (name) => !executedInTrials.has(name),
+    (name) => !runnable.has(name),
   );
   const waitingSteps = simulation.jobs
     .filter(({ values }) => values.needs.length > 0)

@@ -77,7 +77,9 @@ test.each([
             (name) => !names.has(name),
           );
           expect(neverRun).toEqual(never);
-          expect(ifFails.filter(({ effect }) => effect.includes('stuck'))).toEqual([]);
+          // Every step that can run is described, except a loop that cannot fail.
+          const described = new Set(ifFails.map(({ step }) => step));
+          expect(ran.filter(({ name }) => !described.has(sharedNameOf(name)))).toEqual([]);
           expect(isSound).toBe(never.length === 0);
           found[never.length > 0 ? 'neverRun' : 'sound'] += 1;
         }

@@ -5,7 +5,7 @@ import type { PlanRun, Step } from '../../../../src/orchestration/plans/index.ts
 import { loop, planText, Rollout, runOf, step, subPlan } from '../loops/support.ts';
 
 const effectOf = (run: PlanRun, failed: string): string | undefined =>
-  runPreview(run, () => 0).steps.find(({ name }) => name === failed)?.ifFails;
+  runPreview(run).steps.find(({ name }) => name === failed)?.ifFails;
 
 test('a step is not called skipped if the node that fails has already finished it in an earlier run', () => {
   const run = {
@@ -95,22 +95,17 @@ test.each([
     ofLast: ['when: other.failed'],
     effect: undefined,
   },
-])(
-  'ten probes leave time for the later steps, if a step of the loop needs $needs',
-  ({ when, ofLast, effect }) => {
-    const run = runOf(
-      planText('lockstep: true', loop(), step('smoke', 'lb')),
-      subPlan(
-        ...[...probes, 'other'].map((name) => step(name, '$node', 'catch_errors: true')),
-        step('last', '$node', 'catch_errors: true', ...ofLast),
-        step('update', '$node', `when: [${when}]`),
-      ),
-    );
-    // Each look at the clock counts as work, so that the result does not depend on the machine.
-    let looks = 0;
-    const { steps } = runPreview(run, () => (looks += 1) / 2);
-    const effects = new Map(steps.map(({ name, ifFails }) => [name, ifFails]));
-    expect(effects.get('web')?.replace('smoke is skipped; ', '')).toBe(effect);
-    expect(effects.get('smoke')).toBe('the plan fails');
-  },
-);
+])('a loop with ten probes is described, if its last step needs $needs', ({ when, ofLast, effect }) => {
+  const run = runOf(
+    planText('lockstep: true', loop(), step('smoke', 'lb')),
+    subPlan(
+      ...[...probes, 'other'].map((name) => step(name, '$node', 'catch_errors: true')),
+      step('last', '$node', 'catch_errors: true', ...ofLast),
+      step('update', '$node', `when: [${when}]`),
+    ),
+  );
+  const { steps } = runPreview(run);
+  const effects = new Map(steps.map(({ name, ifFails }) => [name, ifFails]));
+  expect(effects.get('web')?.replace('smoke is skipped; ', '')).toBe(effect);
+  expect(effects.get('smoke')).toBe('the plan fails');
+});

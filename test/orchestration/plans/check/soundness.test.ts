@@ -32,11 +32,10 @@ test('the report on a release shows what each failure leads to', () => {
   expect(soundnessOfPlan(release, known, options)).toMatchObject({
     isSound: true,
     neverRun: [],
-    untried: [],
     ifFails: [
       {
         step: 'primary',
-        effect: 'replica also fails; web and smoke are skipped; undo runs; the plan fails',
+        effect: 'replica may also fail; web and smoke are skipped; undo runs; the plan fails',
       },
       { step: 'replica', effect: 'the plan succeeds' },
       { step: 'web', effect: 'smoke is skipped; undo runs; the plan fails' },

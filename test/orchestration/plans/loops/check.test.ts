@@ -68,7 +68,7 @@ test('a loop over 1,000 nodes is listed once, and checked', () => {
     ]
   `);
   const soundness = check(plan);
-  expect(soundness).toMatchObject({ isSound: true, untried: [] });
+  expect(soundness).toMatchObject({ isSound: true });
   expect(effectsOf(soundness)).toMatchInlineSnapshot(`
     [
       "web: no further node starts; finish is skipped; the plan fails",
@@ -87,7 +87,7 @@ test('a loop over 1,000 nodes is listed once, and checked', () => {
 
 test('so is one that tolerates many failures', () => {
   const soundness = check(planFor(1000, 'concurrency: 20, max_failures: 5%'));
-  expect(soundness).toMatchObject({ isSound: true, untried: [] });
+  expect(soundness).toMatchObject({ isSound: true });
   expect(effectsOf(soundness)[0]).toBe(
     'web: no further node starts once 51 have failed; finish is skipped; the plan fails',
   );
@@ -155,10 +155,20 @@ test("a failed node's turn blocks a loop only if another node can be waiting for
   ]);
 });
 
+test('so it can if the step is for several nodes, or if a later step of the loop catches its errors', () => {
+  const blockable = (limits: string, ...inner: readonly string[]): unknown =>
+    stepsBlockableByKeptTurns(planFor(9, limits, [...inner]));
+  const drain = step('drain', 'lb*', 'turn: db');
+  expect(blockable('concurrency: 1', drain)).toEqual([]);
+  expect(blockable('concurrency: 2', drain)).toEqual(['web.drain']);
+  const report = step('report', 'lb1', 'turn: db', 'catch_errors: true');
+  expect(blockable('concurrency: 1', step('update', '$node', 'turn: db'), report)).toEqual(['web.update']);
+});
+
 test("an approver's preview of a resumed run has each step once, with the nodes that are left", () => {
   const rollout = started(planText('', loop()));
   rollout.finish('web.update@b b');
-  expect(runPreview(rollout.resumed().model.run, () => 0).steps).toMatchObject([
+  expect(runPreview(rollout.resumed().model.run).steps).toMatchObject([
     { name: 'web', targets: ['b', 'c'], ifFails: 'no further node starts; the plan fails' },
     {
       name: 'web.drain',
