@@ -62,7 +62,7 @@ afterAll(async () => {
 const isForNode = (key: string | undefined): boolean => /^(?:nodes|shared)\//.test(key ?? '');
 
 /** Plans are in memory. What is for the node goes to the real store. */
-const client = (): Partial<CommandClient> => {
+const client = (): Partial<CommandClient> & Pick<Client, 'openStream'> => {
   const cluster = new FakeCluster({ web1: nodeRecord }, () => undefined);
   const fake = cluster.client as CommandClient;
   return {
