@@ -6,7 +6,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { moduleArchives, npmFiles } from '../scripts/packaging/archives.ts';
-import { compilePlan } from '../src/orchestration/plans/index.ts';
+import { compilePlan } from '../src/orchestration/plans/language/index.ts';
 import { stepKeywords } from '../src/orchestration/plans/language/keywords.ts';
 import { clientReadme } from '../scripts/client-readme.mjs';
 import { anchorsOf, pagesBelow, proseOf } from './support/markdown.ts';

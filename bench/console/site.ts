@@ -1,7 +1,8 @@
 /** A site for the console's benchmark: nodes in a real server, a plan in progress on all of them, and a past. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { declareOperation, resolveOperation, type Client, type Operation } from '../../src/client/index.ts';
-import { planOfWork, writeOrderResult, writePlanRun } from '../../src/orchestration/plans/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { writeOrderResult, writePlanRun } from '../../src/orchestration/plans/records/index.ts';
 import {
   connectionKey,
   nodeRecordKey,

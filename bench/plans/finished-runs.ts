@@ -2,14 +2,16 @@
 import { resolveOperation, type Client } from '../../src/client/index.ts';
 import {
   orderResultKey,
-  planOfWork,
   planResultKey,
   planRunKey,
-  readPlanResult,
   parsePlanOrOrderKey,
+} from '../../src/protocol/keys/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import {
+  readPlanResult,
   writeOrderResult,
   writePlanRun,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
 import type { Operation } from '../../src/protocol/index.ts';
 import { processorSeconds, residentBytes } from '../machine.ts';
 import { percentile } from '../statistics.ts';

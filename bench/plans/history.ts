@@ -5,17 +5,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { resolveOperation, type Client } from '../../src/client/index.ts';
 import { defaultRunLimits } from '../../src/orchestration/orchestrator/run-limits.ts';
+import { compilePlan } from '../../src/orchestration/plans/language/index.ts';
 import {
-  compilePlan,
   expandedText,
-  planResultKey,
-  planRunKey,
   startRunWrite,
   writePlanResult,
   writePlanRun,
-  type PlanResult,
-  type PlanRun,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
+import { planResultKey, planRunKey } from '../../src/protocol/keys/index.ts';
+import type { PlanResult, PlanRun } from '../../src/orchestration/plans/model/index.ts';
 import { processorSeconds } from '../machine.ts';
 
 const header = 'parameters: { nodes: { type: TargetSpec } }\nlockstep: true\nsteps:';

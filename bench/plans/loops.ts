@@ -1,15 +1,17 @@
 /** What a `for_each` with five steps costs the servers per order. Its nodes are simulated, and finish each order at once. */
 import type { Client } from '../../src/client/index.ts';
+import { compilePlan } from '../../src/orchestration/plans/language/index.ts';
 import {
-  compilePlan,
   orderResultKey,
   parsePlanOrOrderKey,
   planResultKey,
   planRunKey,
+} from '../../src/protocol/keys/index.ts';
+import {
   readPlanResult,
   writeOrderResult,
   writePlanRun,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
 import { processorSeconds } from '../machine.ts';
 
 const files: Readonly<Record<string, string>> = {

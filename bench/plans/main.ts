@@ -18,11 +18,13 @@ import {
   orderResultKey,
   planResultKey,
   planRunKey,
-  readPlanResult,
   parsePlanOrOrderKey,
+} from '../../src/protocol/keys/index.ts';
+import {
+  readPlanResult,
   writeOrderResult,
   writePlanRun,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
 import { processorSeconds } from '../machine.ts';
 import { p99Text, percentile } from '../statistics.ts';
 import { another, type RunningFuturestore } from '../systems/futurestore.ts';

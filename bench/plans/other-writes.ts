@@ -1,6 +1,7 @@
 /** How long other writes take while one plan gives orders to 30,000 nodes. */
 import type { Client } from '../../src/client/index.ts';
-import { orderKey, planRunKey, writePlanRun } from '../../src/orchestration/plans/index.ts';
+import { orderKey, planRunKey } from '../../src/protocol/keys/index.ts';
+import { writePlanRun } from '../../src/orchestration/plans/records/index.ts';
 import { stepFor } from './steps.ts';
 
 const targets = Array.from({ length: 30_000 }, (_, index) => `node${index}`);

@@ -3,11 +3,8 @@ import { spawn } from 'node:child_process';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../src/client/index.ts';
-import {
-  orderResultKey,
-  parsePlanOrOrderKey,
-  writeOrderResult,
-} from '../../src/orchestration/plans/index.ts';
+import { orderResultKey, parsePlanOrOrderKey } from '../../src/protocol/keys/index.ts';
+import { writeOrderResult } from '../../src/orchestration/plans/records/index.ts';
 import { command } from '../../test/support/process-cluster.ts';
 import { registerNodes } from './register-nodes.ts';
 

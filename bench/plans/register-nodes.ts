@@ -1,6 +1,8 @@
 /** Registers nodes that have no relay, so that a benchmark can answer their orders itself. */
 import { resolveOperation, type Client } from '../../src/client/index.ts';
-import { nodeRecordKey, workKinds, writeNodeRecord } from '../../src/orchestration/plans/index.ts';
+import { nodeRecordKey } from '../../src/protocol/keys/index.ts';
+import { workKinds } from '../../src/orchestration/plans/model/index.ts';
+import { writeNodeRecord } from '../../src/orchestration/plans/records/index.ts';
 import { limits } from '../../src/protocol/index.ts';
 
 export const registerNodes = async (

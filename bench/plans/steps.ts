@@ -1,4 +1,4 @@
-import type { Step } from '../../src/orchestration/plans/index.ts';
+import type { Step } from '../../src/orchestration/plans/model/index.ts';
 
 /** A step that applies a class, with the defaults of plans. */
 export const stepFor = (targets: readonly string[], name: string, require: readonly string[]): Step => ({

@@ -3,7 +3,9 @@ import assert from 'node:assert/strict';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { resolveOperation, type Client } from '../../src/client/index.ts';
-import { planOfWork, runIdAt, startRunWrite } from '../../src/orchestration/plans/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { runIdAt } from '../../src/orchestration/plans/model/index.ts';
+import { startRunWrite } from '../../src/orchestration/plans/records/index.ts';
 import {
   nodeRunKey,
   orderKey,

@@ -40,4 +40,4 @@ export type {
   StepSummary,
   TurnEntry,
 } from './operations/index.ts';
-export type { RunPreview, StepView, TargetView } from './plans/index.ts';
+export type { RunPreview, StepView, TargetView } from './plans/model/index.ts';

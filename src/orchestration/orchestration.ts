@@ -71,7 +71,7 @@ import type {
   StepSummary,
   TurnEntry,
 } from './operations/index.ts';
-import { listedSteps, type RunPreview, type Step } from './plans/index.ts';
+import { listedSteps, type RunPreview, type Step } from './plans/model/index.ts';
 import { constructorSignature, orchestrationSignatures } from './signatures.ts';
 
 export interface OrchestrationOptions {

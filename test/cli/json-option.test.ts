@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
 import type { OutlinedCommand } from '../../src/cli/command/completion/outline.ts';
 import type { CommandClient } from '../../src/cli/index.ts';
-import { outputIsGone } from '../../src/orchestration/plans/index.ts';
+import { outputIsGone } from '../../src/orchestration/plans/model/index.ts';
 import type { OutputClient } from '../../src/orchestration/outputs/index.ts';
 import { printedStream } from '../support/printed-stream.ts';
 import { nodeRecordOf, catalogKey, FakeCluster } from './runs/support.ts';

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { Client } from '../../src/client/index.ts';
 import { startPublished } from '../../src/orchestration/operations/index.ts';
-import { ciActorOf } from '../../src/orchestration/plans/index.ts';
+import { ciActorOf } from '../../src/orchestration/plans/model/index.ts';
 import { accountName, canonicalName, canonicalPrincipal } from '../../src/protocol/scopes/index.ts';
 import { Api, type Answer } from './support/api.ts';
 import { Issuer } from './support/ci-issuer.ts';

@@ -13,16 +13,15 @@ import { recordKey } from '../../src/dashboard/server/history/records.ts';
 import { incidentIdOf } from '../../src/dashboard/server/incidents/incidents.ts';
 import { summarizeIncident } from '../../src/dashboard/server/incidents/summary.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { planResultKey, planRunKey } from '../../src/protocol/keys/index.ts';
 import {
-  planOfWork,
-  planResultKey,
-  planRunKey,
   writeOrder,
   writeOrderResult,
   writePlanResult,
   writePlanRun,
-  type PlanResult,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
+import type { PlanResult } from '../../src/orchestration/plans/model/index.ts';
 import { FakeFacts, future, nowMs, snapshotOf } from '../dashboard/support/fake-facts.ts';
 import { Rig } from './support/rig.ts';
 

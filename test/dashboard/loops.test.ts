@@ -7,18 +7,16 @@ import type { LazySnapshot } from '../../src/dashboard/server/views/lazy-snapsho
 import { planRunsView, planRunView } from '../../src/dashboard/server/views/plans.ts';
 import { heldProducers } from '../../src/orchestration/operations/waits/held-producers.ts';
 import { IndexedRun } from '../../src/orchestration/orchestrator/runs/run-index.ts';
+import { orchestratorName } from '../../src/protocol/events/index.ts';
+import { planResultKey, planRunKey, questionKey } from '../../src/protocol/keys/index.ts';
+import { planView } from '../../src/orchestration/plans/engine/index.ts';
 import {
-  orchestratorName,
-  planResultKey,
-  planRunKey,
-  planView,
   writeOrder,
   writeOrderResult,
   writePlanResult,
   writePlanRun,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
 import type { Future } from '../../src/protocol/index.ts';
-import { questionKey } from '../../src/protocol/keys/index.ts';
 import { planText, started, step, subPlan, type Rollout } from '../orchestration/plans/loops/support.ts';
 import { allRights, FakeFacts, future, nowMs, snapshotOf } from './support/fake-facts.ts';
 

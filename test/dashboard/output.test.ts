@@ -10,16 +10,18 @@ import { planRunView } from '../../src/dashboard/server/views/plans.ts';
 import type { OutputClient } from '../../src/orchestration/outputs/index.ts';
 import {
   outputIsGone,
-  planOfWork,
-  planRunKey,
   withdrawnResult,
+  type OrderResult,
+  type Work,
+} from '../../src/orchestration/plans/model/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { planRunKey } from '../../src/protocol/keys/index.ts';
+import {
   writeNodeRecord,
   writeOrder,
   writeOrderResult,
   writePlanRun,
-  type OrderResult,
-  type Work,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
 import { printedStream } from '../support/printed-stream.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
 import { appendLines } from '../../src/dashboard/server/facts/printed-lines.ts';

@@ -4,18 +4,15 @@ import type { Client } from '../../src/client/index.ts';
 import type { ActionRequest } from '../../src/dashboard/models/index.ts';
 import { performAction } from '../../src/dashboard/server/actions/act.ts';
 import { plansSnapshot } from '../../src/dashboard/server/views/plans-snapshot.ts';
+import { approvalKey, nodeRecordKey, planResultKey, planRunKey } from '../../src/protocol/keys/index.ts';
+import { orchestratorName } from '../../src/protocol/events/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
 import {
-  approvalKey,
-  nodeRecordKey,
-  orchestratorName,
-  planOfWork,
-  planResultKey,
-  planRunKey,
   writeNodeRecord,
   writePlanResult,
   writePlanRun,
-} from '../../src/orchestration/plans/index.ts';
-import type { Plan, PlanResult, Work } from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
+import type { Plan, PlanResult, Work } from '../../src/orchestration/plans/model/index.ts';
 import { makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
 import { nodeRecordOf, FakeCluster } from '../cli/runs/support.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';

@@ -4,16 +4,10 @@ import { offersFor } from '../../src/dashboard/server/actions/offers.ts';
 import { noRights } from '../../src/dashboard/server/actions/rights.ts';
 import { LazySnapshot } from '../../src/dashboard/server/views/lazy-snapshot.ts';
 import { planNetView } from '../../src/dashboard/server/views/plan-net.ts';
-import {
-  orderKey,
-  planOfWork,
-  planRunKey,
-  writeOrder,
-  writeOrderResult,
-  writePlanRun,
-  type OrderResult,
-  type Step,
-} from '../../src/orchestration/plans/index.ts';
+import { orderKey, planRunKey } from '../../src/protocol/keys/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { writeOrder, writeOrderResult, writePlanRun } from '../../src/orchestration/plans/records/index.ts';
+import type { OrderResult, Step } from '../../src/orchestration/plans/model/index.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
 
 const run = '20261220-0731-k3f9x2';

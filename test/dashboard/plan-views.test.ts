@@ -5,20 +5,21 @@ import { nodesView, nodeView } from '../../src/dashboard/server/views/nodes.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
 import type { LazySnapshot } from '../../src/dashboard/server/views/lazy-snapshot.ts';
 import { planRunsView, planRunView } from '../../src/dashboard/server/views/plans.ts';
+import { orchestratorName } from '../../src/protocol/events/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { planResultKey, planRunKey } from '../../src/protocol/keys/index.ts';
 import {
-  orchestratorName,
-  planOfWork,
-  planResultKey,
-  planRunKey,
   withSelectors,
+  type NodeRecord,
+  type OrderResult,
+  type PlanResult,
+} from '../../src/orchestration/plans/model/index.ts';
+import {
   writeOrder,
   writeOrderResult,
   writePlanResult,
   writePlanRun,
-  type NodeRecord,
-  type OrderResult,
-  type PlanResult,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
 import type { Future } from '../../src/client/index.ts';
 import type { KnownSchedule } from '../../src/orchestration/schedules/index.ts';
 import { allRights, FakeFacts, future, nowMs, snapshotOf } from './support/fake-facts.ts';

@@ -4,15 +4,9 @@ import { offersFor } from '../../src/dashboard/server/actions/offers.ts';
 import { noRights } from '../../src/dashboard/server/actions/rights.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
 import { LazySnapshot } from '../../src/dashboard/server/views/lazy-snapshot.ts';
-import {
-  orderKey,
-  orderResultKey,
-  planOfWork,
-  planRunKey,
-  writeOrder,
-  writeOrderResult,
-  writePlanRun,
-} from '../../src/orchestration/plans/index.ts';
+import { orderKey, orderResultKey, planRunKey } from '../../src/protocol/keys/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { writeOrder, writeOrderResult, writePlanRun } from '../../src/orchestration/plans/records/index.ts';
 import { connectionKey } from '../../src/orchestration/waits/index.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { parametersOf } from '../../src/dashboard/page/state/plan-form.ts';
 import { noRights } from '../../src/dashboard/server/actions/rights.ts';
 import { turnsView } from '../../src/dashboard/server/views/turns.ts';
-import { parameterInput } from '../../src/orchestration/plans/index.ts';
+import { parameterInput } from '../../src/orchestration/plans/analysis/index.ts';
 import { turnGrantedKey } from '../../src/protocol/waiting/index.ts';
 import { allRights, FakeFacts, future, snapshotOf } from './support/fake-facts.ts';
 

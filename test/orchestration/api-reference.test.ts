@@ -20,16 +20,11 @@ import type {
   RunStatus,
   ScheduleRequest,
 } from '../../src/orchestration/index.ts';
-import {
-  planOfWork,
-  readPlanRun,
-  scheduleKey,
-  writeNodeRecord,
-  writePlanRun,
-} from '../../src/orchestration/plans/index.ts';
-import type { NodeRecord } from '../../src/orchestration/plans/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { readPlanRun, writeNodeRecord, writePlanRun } from '../../src/orchestration/plans/records/index.ts';
+import { scheduleKey, nodeRecordKey, planRunKey, publicationKey } from '../../src/protocol/keys/index.ts';
+import type { NodeRecord } from '../../src/orchestration/plans/model/index.ts';
 import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
-import { nodeRecordKey, planRunKey, publicationKey } from '../../src/protocol/keys/index.ts';
 import { Operator, write } from '../relay/support/operator.ts';
 import { Site } from '../relay/support/site.ts';
 

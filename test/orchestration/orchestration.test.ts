@@ -6,7 +6,8 @@ import * as library from '../../src/orchestration/index.ts';
 import { InvalidPlanError, Orchestration, planTexts } from '../../src/orchestration/index.ts';
 import type { Notice, Preview, RunStatus } from '../../src/orchestration/index.ts';
 import { refusalCodes } from '../../src/orchestration/operations/errors.ts';
-import { nodeRecordKey, planRunKey, writeNodeRecord } from '../../src/orchestration/plans/index.ts';
+import { nodeRecordKey, planRunKey } from '../../src/protocol/keys/index.ts';
+import { writeNodeRecord } from '../../src/orchestration/plans/records/index.ts';
 import { nodeRecordOf, FakeCluster } from '../cli/runs/support.ts';
 import { nowMs } from '../cli/support/command.ts';
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { issueAgentCertificate } from '../../src/cli/cluster/cluster-directory.ts';
 import type { Client } from '../../src/client/index.ts';
-import { autoRerunPlanName } from '../../src/orchestration/plans/index.ts';
+import { autoRerunPlanName } from '../../src/orchestration/plans/model/index.ts';
 import { rerunPauseKey } from '../../src/protocol/keys/index.ts';
 import { Rig } from '../console/support/rig.ts';
 

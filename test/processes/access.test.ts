@@ -4,7 +4,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { parse, stringify } from 'yaml';
 import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { connectWithProfile, sectionOfProfile } from '../../src/client/index.ts';
-import { planResultKey, planRunKey, writePlanRun } from '../../src/orchestration/plans/index.ts';
+import { planResultKey, planRunKey } from '../../src/protocol/keys/index.ts';
+import { writePlanRun } from '../../src/orchestration/plans/records/index.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { planOf, runOf, stepOf } from '../orchestration/plans/engine/support/plans.ts';
 import { token, tokenKey, tokenRealm } from '../store/gateway/token-issuer.ts';

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import type { Client } from '../../src/client/index.ts';
 import { leafDays } from '../../src/lib/issuing/index.ts';
-import { writeSchedule } from '../../src/orchestration/plans/index.ts';
+import { writeSchedule } from '../../src/orchestration/plans/records/index.ts';
 import { isPuppetInstalled } from '../../src/orchestration/work/index.ts';
 import { runCommand } from '../cli/support/command.ts';
 import { OrderNodes } from '../support/order-nodes.ts';

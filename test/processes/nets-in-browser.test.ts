@@ -4,13 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import {
-  orderKey,
-  planOfWork,
-  planRunKey,
-  writeOrderResult,
-  writePlanRun,
-} from '../../src/orchestration/plans/index.ts';
+import { orderKey, planRunKey } from '../../src/protocol/keys/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { writeOrderResult, writePlanRun } from '../../src/orchestration/plans/records/index.ts';
 import { faultsOf } from '../support/accessibility.ts';
 import { chromiumFile } from '../support/chromium.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';

@@ -2,7 +2,9 @@
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
-import { orderKey, planOfWork, planRunKey, writePlanRun } from '../../src/orchestration/plans/index.ts';
+import { orderKey, planRunKey } from '../../src/protocol/keys/index.ts';
+import { planOfWork } from '../../src/orchestration/plans/engine/index.ts';
+import { writePlanRun } from '../../src/orchestration/plans/records/index.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 
 let cluster: ProcessCluster;

@@ -10,14 +10,13 @@ import {
 } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
+import { orderKey, orderResultKey } from '../../src/protocol/keys/index.ts';
+import { readOrderResult, writeOrder } from '../../src/orchestration/plans/records/index.ts';
 import {
-  orderKey,
-  orderResultKey,
-  readOrderResult,
   WholeFloat,
-  writeOrder,
-} from '../../src/orchestration/plans/index.ts';
-import type { ClassSection, OrderResult } from '../../src/orchestration/plans/index.ts';
+  type ClassSection,
+  type OrderResult,
+} from '../../src/orchestration/plans/model/index.ts';
 import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
 import { ProcessCluster, run } from '../support/process-cluster.ts';
 import { PuppetAgents, puppetVersion } from '../support/puppet-agents.ts';

@@ -2,13 +2,9 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
-import {
-  orderKey,
-  orderResultKey,
-  readOrderResult,
-  writeOrder,
-} from '../../src/orchestration/plans/index.ts';
-import type { OrderResult, Work } from '../../src/orchestration/plans/index.ts';
+import { orderKey, orderResultKey } from '../../src/protocol/keys/index.ts';
+import { readOrderResult, writeOrder } from '../../src/orchestration/plans/records/index.ts';
+import type { OrderResult, Work } from '../../src/orchestration/plans/model/index.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 import { PuppetAgents, puppetVersion } from '../support/puppet-agents.ts';
 import { PuppetServer } from '../support/puppet-server.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseDocument } from 'yaml';
 import { jsonOf } from '../../src/client/index.ts';
-import { readCatalog } from '../../src/orchestration/plans/index.ts';
+import { readCatalog } from '../../src/orchestration/plans/records/index.ts';
 import { applyPolicies } from '../support/apply-policies.ts';
 import { CatalogNode, errorOf, hasConcat } from '../support/catalog-node.ts';
 import { blockAfter } from '../support/markdown.ts';

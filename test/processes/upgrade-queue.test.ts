@@ -9,10 +9,12 @@ import {
   ordersOfRunPattern,
   parsePlanOrOrderKey,
   planResultKey,
+} from '../../src/protocol/keys/index.ts';
+import {
   readPlanResult,
   writeNodeRecord,
   writeOrderResult,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
 import { buildOf, firstWithQueue, previousRelease, type OtherBuild } from '../support/other-build.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 

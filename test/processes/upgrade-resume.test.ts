@@ -2,7 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
-import { ordersOfRunPattern, planResultKey, readPlanResult } from '../../src/orchestration/plans/index.ts';
+import { ordersOfRunPattern, planResultKey } from '../../src/protocol/keys/index.ts';
+import { readPlanResult } from '../../src/orchestration/plans/records/index.ts';
 import { buildOf, firstWithLoops, lastWithoutLoops, type OtherBuild } from '../support/other-build.ts';
 import { playNode, type PlayedNode } from '../support/played-node.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';

@@ -7,15 +7,14 @@ import { parse, stringify } from 'yaml';
 import { makeKey } from '../../src/cli/cluster/snapshot-keys.ts';
 import { BackupFiles } from '../../src/cli/daemons/upkeep/backup-files.ts';
 import { connect, loadProfile } from '../../src/client/index.ts';
+import { planResultKey, planRunKey } from '../../src/protocol/keys/index.ts';
 import {
-  planResultKey,
-  planRunKey,
   writePlanResult,
   writePlanRun,
   writeSchedule,
   writeScheduleState,
-  type PlanResult,
-} from '../../src/orchestration/plans/index.ts';
+} from '../../src/orchestration/plans/records/index.ts';
+import type { PlanResult } from '../../src/orchestration/plans/model/index.ts';
 import { RelayMetrics } from '../../src/relay/metrics.ts';
 import { expectTables } from '../support/generated-tables.ts';
 import { alertRules, dashboardQueries } from '../support/monitoring-files.ts';

@@ -5,8 +5,8 @@ import process from 'node:process';
 import { PassThrough } from 'node:stream';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { downloadFrom, listShownRuns, runShell } from '../../src/orchestration/operations/index.ts';
-import { attachStream, boltDescription, orderResultKey } from '../../src/orchestration/plans/index.ts';
-import type { Work } from '../../src/orchestration/plans/index.ts';
+import { attachStream, boltDescription, type Work } from '../../src/orchestration/plans/model/index.ts';
+import { orderResultKey } from '../../src/protocol/keys/index.ts';
 import { Operator, write } from './support/operator.ts';
 import { eventually } from './support/site.ts';
 

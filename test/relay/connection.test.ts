@@ -1,5 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
-import { nodeRecordKey, readNodeRecord } from '../../src/orchestration/plans/index.ts';
+import { nodeRecordKey } from '../../src/protocol/keys/index.ts';
+import { readNodeRecord } from '../../src/orchestration/plans/records/index.ts';
 import { connectionKey, nodeState, type Connection } from '../../src/orchestration/waits/index.ts';
 import { Notifier } from '../../src/relay/notifier.ts';
 import { maintainConnectionStatus } from '../../src/relay/orders/node-record.ts';

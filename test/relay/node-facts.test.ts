@@ -3,8 +3,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { nodeRecordKey, readNodeRecord } from '../../src/orchestration/plans/index.ts';
-import type { NodeRecord } from '../../src/orchestration/plans/index.ts';
+import { nodeRecordKey } from '../../src/protocol/keys/index.ts';
+import { readNodeRecord } from '../../src/orchestration/plans/records/index.ts';
+import type { NodeRecord } from '../../src/orchestration/plans/model/index.ts';
 import { readFactNames } from '../../src/relay/index.ts';
 import { systemFacts } from '../../src/relay/orders/node-facts.ts';
 // Facter must not ask a cloud.

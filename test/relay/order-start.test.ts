@@ -4,8 +4,8 @@ import { cpSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
-import { orderResultKey, withdrawnResult } from '../../src/orchestration/plans/index.ts';
-import type { Work } from '../../src/orchestration/plans/index.ts';
+import { orderResultKey } from '../../src/protocol/keys/index.ts';
+import { withdrawnResult, type Work } from '../../src/orchestration/plans/model/index.ts';
 import { FuturestoreError, type Future, type Operation } from '../../src/protocol/index.ts';
 import { forgottenResult } from '../../src/relay/orders/forgotten-orders.ts';
 import { possiblyStartedResult } from '../../src/relay/orders/results.ts';

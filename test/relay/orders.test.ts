@@ -4,17 +4,12 @@ import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { textOf, type Client } from '../../src/client/index.ts';
-import {
-  orderResultKey,
-  packagePartKey,
-  readNodeRecord,
-  workKinds,
-} from '../../src/orchestration/plans/index.ts';
-import type { Order, Work } from '../../src/orchestration/plans/index.ts';
+import { orderResultKey, packagePartKey, certificateKey } from '../../src/protocol/keys/index.ts';
+import { readNodeRecord } from '../../src/orchestration/plans/records/index.ts';
+import { workKinds, type Order, type Work } from '../../src/orchestration/plans/model/index.ts';
 import { makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
 import { encryptCatalog } from '../support/catalog-encryption.ts';
 import { FuturestoreError, limits, sealedContentType, type Operation } from '../../src/protocol/index.ts';
-import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { Notifier } from '../../src/relay/notifier.ts';
 import { NodePackages } from '../../src/relay/orders/encrypted-catalogs.ts';
 import { maintainNodeRecord } from '../../src/relay/orders/node-record.ts';

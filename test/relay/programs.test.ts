@@ -5,14 +5,10 @@ import { existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from
 import { join } from 'node:path';
 import process from 'node:process';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import {
-  packagePartKey,
-  canonicalWorkJson,
-  readNodeRecord,
-  taskQuestionKey,
-} from '../../src/orchestration/plans/index.ts';
+import { packagePartKey, taskQuestionKey } from '../../src/protocol/keys/index.ts';
+import { canonicalWorkJson, readNodeRecord } from '../../src/orchestration/plans/records/index.ts';
 import { OutputReader } from '../../src/orchestration/outputs/index.ts';
-import type { ProgramWork, Work } from '../../src/orchestration/plans/index.ts';
+import type { ProgramWork, Work } from '../../src/orchestration/plans/model/index.ts';
 import { makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
 import { encryptCatalog } from '../support/catalog-encryption.ts';
 import { classOf, Node } from './support/orders.ts';

@@ -3,13 +3,13 @@ import { chmodSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'no
 import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { OrderResult, ParameterValue, TaskWork } from '../../src/orchestration/plans/index.ts';
 import {
-  canonicalWorkJson,
-  taskWorkOf,
   WholeFloat,
-  writeOrder,
-} from '../../src/orchestration/plans/index.ts';
+  type OrderResult,
+  type ParameterValue,
+  type TaskWork,
+} from '../../src/orchestration/plans/model/index.ts';
+import { canonicalWorkJson, taskWorkOf, writeOrder } from '../../src/orchestration/plans/records/index.ts';
 import { makeOperatorKey, signWork, checksumOf, TaskLibrary } from '../../src/orchestration/work/index.ts';
 import { filesOf } from '../../src/relay/orders/order-files.ts';
 import { programFor } from '../../src/relay/orders/programs.ts';

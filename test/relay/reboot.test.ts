@@ -4,8 +4,8 @@ import fs, { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writ
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { orderResultKey } from '../../src/orchestration/plans/index.ts';
-import type { RebootWork } from '../../src/orchestration/plans/index.ts';
+import { orderResultKey } from '../../src/protocol/keys/index.ts';
+import type { RebootWork } from '../../src/orchestration/plans/model/index.ts';
 import type { RelayOptions } from '../../src/relay/index.ts';
 import { executeOrder } from '../../src/relay/orders/carry-out.ts';
 import { rebootCommand } from '../../src/relay/orders/reboot.ts';

@@ -2,8 +2,8 @@
 import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { publishPlans, showPublication } from '../../src/orchestration/operations/index.ts';
-import { readOrder, readPublication } from '../../src/orchestration/plans/index.ts';
-import type { Order, SignedStep, Work } from '../../src/orchestration/plans/index.ts';
+import { readOrder, readPublication } from '../../src/orchestration/plans/records/index.ts';
+import type { Order, SignedStep, Work } from '../../src/orchestration/plans/model/index.ts';
 import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
 import { connectionKey, nodeRecordKey, publicationKey } from '../../src/protocol/keys/index.ts';
 import { Operator, write } from './support/operator.ts';

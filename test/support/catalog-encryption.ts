@@ -1,7 +1,7 @@
 /** Encrypts a package with the keys in the node records, as a command of 0.5 does if it cannot verify the nodes' certificates. */
 import { createPublicKey } from 'node:crypto';
 import { encrypt } from '../../src/client/sealed/index.ts';
-import type { CatalogKey } from '../../src/orchestration/plans/index.ts';
+import type { CatalogKey } from '../../src/orchestration/plans/model/index.ts';
 
 /** `keys` has each node's public key as a JWK, by node name. */
 export const encryptCatalog = async (

@@ -1,7 +1,7 @@
 /** The facts of an order, for tests that play the store. */
 import { orchestratorName } from '../../src/protocol/events/index.ts';
-import { finishedOrderState } from '../../src/orchestration/plans/index.ts';
-import type { Order, OrderFacts, OrderResult } from '../../src/orchestration/plans/index.ts';
+import { finishedOrderState, type OrderFacts } from '../../src/orchestration/plans/engine/index.ts';
+import type { Order, OrderResult } from '../../src/orchestration/plans/model/index.ts';
 
 type Given = Pick<OrderFacts, 'order' | 'orderedAtMs'>;
 

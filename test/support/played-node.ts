@@ -1,6 +1,6 @@
 /** A node that carries out orders as a relay does, but only says how the work ended. */
 import type { Client } from '../../src/client/index.ts';
-import { relayAbilities } from '../../src/orchestration/plans/index.ts';
+import { relayAbilities } from '../../src/orchestration/plans/model/index.ts';
 import type { ProcessCluster } from './process-cluster.ts';
 
 export interface PlayedNode {

@@ -1,5 +1,6 @@
-import { orderKey, planOfWork } from '../../src/orchestration/plans/index.ts';
-import type { OrderResult, RunFacts } from '../../src/orchestration/plans/index.ts';
+import { orderKey } from '../../src/protocol/keys/index.ts';
+import { planOfWork, type RunFacts } from '../../src/orchestration/plans/engine/index.ts';
+import type { OrderResult } from '../../src/orchestration/plans/model/index.ts';
 import { finishedOrder } from './order-facts.ts';
 
 /** An ad hoc command with two tries on the node web1, whose orders have ended with these results. */

@@ -1,9 +1,8 @@
 /** Compares a revocation with what the cluster stores: its nodes' certificates, its bindings and its schedules. */
 import { isRevokedBy, publisherOf } from '../../client/sealed/index.ts';
 import { ifAllowed, listAll } from '../../orchestration/operations/index.ts';
-import { schedulesPattern } from '../../orchestration/plans/index.ts';
+import { schedulesPattern, certificateKey, parseScheduleKey } from '../../protocol/keys/index.ts';
 import type { Revocation } from '../../protocol/index.ts';
-import { certificateKey, parseScheduleKey } from '../../protocol/keys/index.ts';
 import { consoleRealm, parsePrincipal } from '../../protocol/scopes/index.ts';
 import type { PolicyDocument, Principal } from '../../protocol/scopes/index.ts';
 import type { CommandClient } from '../command/environment.ts';

@@ -4,7 +4,7 @@
  */
 import { basename, dirname, extname } from 'node:path';
 import { isObject } from '../../lib/values/index.ts';
-import { isTaskName } from '../../orchestration/plans/index.ts';
+import { isTaskName } from '../../orchestration/plans/model/index.ts';
 import { boltProjectAt } from '../../orchestration/work/index.ts';
 import type { InnerCommand } from './lines.ts';
 

@@ -1,6 +1,6 @@
 /** Nodes and groups in the format of Bolt's inventory. */
 import type { Inventory } from '../../orchestration/operations/index.ts';
-import type { NodeRecord } from '../../orchestration/plans/index.ts';
+import type { NodeRecord } from '../../orchestration/plans/model/index.ts';
 
 interface Target {
   readonly name: string;

@@ -7,7 +7,7 @@ import {
   unreachableAfterMs,
 } from '../../orchestration/operations/index.ts';
 import type { NodeOutcome, OperationContext, Signer } from '../../orchestration/operations/index.ts';
-import { boltDescription, boltPlanName } from '../../orchestration/plans/index.ts';
+import { boltDescription, boltPlanName } from '../../orchestration/plans/model/index.ts';
 import type { Login } from './calls.ts';
 import type { NodeAccess } from './session.ts';
 

@@ -1,6 +1,6 @@
 /** Runs the relays of the demo nodes, and prints what to try on them. */
 import { dirname, join, relative } from 'node:path';
-import { nodeRecordKey } from '../../orchestration/plans/index.ts';
+import { nodeRecordKey } from '../../protocol/keys/index.ts';
 import type { AccessState } from '../../protocol/index.ts';
 import type { PolicyDocument } from '../../protocol/scopes/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';

@@ -2,7 +2,8 @@
 import { isDown, problemOfServer, scopeIn } from '../../dashboard/index.ts';
 import { credentialsIn } from '../../lib/certificates/index.ts';
 import { probeNode } from '../../orchestration/operations/index.ts';
-import { readNodeRecord, sandboxProblem, type NodeRecord } from '../../orchestration/plans/index.ts';
+import { readNodeRecord } from '../../orchestration/plans/records/index.ts';
+import { sandboxProblem, type NodeRecord } from '../../orchestration/plans/model/index.ts';
 import { hasErrorCode, damagedPrefix, notReadyPrefix, type ClusterStatus } from '../../protocol/index.ts';
 import { certificateKey, nodeKey, nodeRecordKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { nodeWrittenKeys, parsePrincipal } from '../../protocol/scopes/index.ts';

@@ -10,8 +10,9 @@ import {
   preparePlan,
 } from '../../orchestration/operations/index.ts';
 import type { OfflineContext, OperationContext } from '../../orchestration/operations/index.ts';
-import { arrangedNet, jsonText, netOfRun, planNet, toStoredPlan } from '../../orchestration/plans/index.ts';
-import type { Plan } from '../../orchestration/plans/index.ts';
+import { arrangedNet, netOfRun, planNet } from '../../orchestration/plans/analysis/index.ts';
+import { jsonText, type Plan } from '../../orchestration/plans/model/index.ts';
+import { toStoredPlan } from '../../orchestration/plans/records/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import { clientCommand, timeoutOf, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';

@@ -1,6 +1,9 @@
 /** Parses classes and their parameters from the command line: `profile::shop version=2.4 workers:=4`. */
-import { readParameter } from '../../orchestration/plans/index.ts';
-import type { ClassSection, ParameterValue } from '../../orchestration/plans/index.ts';
+import {
+  readParameter,
+  type ClassSection,
+  type ParameterValue,
+} from '../../orchestration/plans/model/index.ts';
 import { UsageError } from '../command/exit-codes.ts';
 
 const parameterForm = /^(?<name>[a-z][a-zA-Z0-9_]*)(?<operator>=|:=)(?<text>.*)$/s;

@@ -13,8 +13,9 @@ import {
   fileOwnerDescription,
   isFileMode,
   isFileOwner,
-} from '../../orchestration/plans/index.ts';
-import type { FileWork, Work } from '../../orchestration/plans/index.ts';
+  type FileWork,
+  type Work,
+} from '../../orchestration/plans/model/index.ts';
 import { clientCommand, collectRepeated, nodesHelp } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { badOption, UsageError } from '../command/exit-codes.ts';

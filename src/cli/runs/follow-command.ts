@@ -14,7 +14,7 @@ import type {
   StartedRun,
 } from '../../orchestration/operations/index.ts';
 import { OutputReader } from '../../orchestration/outputs/index.ts';
-import { isRunId, jsonText } from '../../orchestration/plans/index.ts';
+import { isRunId, jsonText } from '../../orchestration/plans/model/index.ts';
 import { connectionOptionsText, failure, warningPrinter, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';

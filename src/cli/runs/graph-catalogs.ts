@@ -8,8 +8,14 @@ import { promisify } from 'node:util';
 import { EncodingError, readTextFile } from '../../lib/text/index.ts';
 import { addCatalog } from '../../orchestration/operations/index.ts';
 import type { KnownCatalogs } from '../../orchestration/operations/index.ts';
-import { isLoop, readCatalog, sharedNameOf } from '../../orchestration/plans/index.ts';
-import type { CatalogValues, Plan, Step } from '../../orchestration/plans/index.ts';
+import {
+  isLoop,
+  sharedNameOf,
+  type CatalogValues,
+  type Plan,
+  type Step,
+} from '../../orchestration/plans/model/index.ts';
+import { readCatalog } from '../../orchestration/plans/records/index.ts';
 import { manifestOf, puppetErrorsIn } from '../../orchestration/work/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';

@@ -6,8 +6,7 @@
  */
 import { checkReport, checkTimeMsMax } from '../../orchestration/operations/index.ts';
 import type { PlanFindings } from '../../orchestration/operations/index.ts';
-import { abbreviatedList, uncheckedText } from '../../orchestration/plans/index.ts';
-import type { AwaitedKey } from '../../orchestration/plans/index.ts';
+import { abbreviatedList, uncheckedText, type AwaitedKey } from '../../orchestration/plans/analysis/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';

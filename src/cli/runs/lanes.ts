@@ -3,8 +3,15 @@
  *
  * A step's `asks` is the text of its approval request, and is set only while the step waits for approval.
  */
-import { toleratedText, isOutcome, parseStepName } from '../../orchestration/plans/index.ts';
-import type { PlanView, StepView, TargetStatus, TargetView } from '../../orchestration/plans/index.ts';
+import {
+  toleratedText,
+  isOutcome,
+  parseStepName,
+  type PlanView,
+  type StepView,
+  type TargetStatus,
+  type TargetView,
+} from '../../orchestration/plans/model/index.ts';
 import { Counts } from '../../lib/collections/index.ts';
 import { escapeForTerminal } from '../command/output.ts';
 

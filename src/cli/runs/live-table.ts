@@ -3,8 +3,13 @@
  *
  * It lists the steps, and then one row per node.
  */
-import { isOutcome, withLoopsFolded } from '../../orchestration/plans/index.ts';
-import type { PlanRun, PlanView, StepView } from '../../orchestration/plans/index.ts';
+import {
+  isOutcome,
+  withLoopsFolded,
+  type PlanRun,
+  type PlanView,
+  type StepView,
+} from '../../orchestration/plans/model/index.ts';
 import { roughDuration, escapeForTerminal } from '../command/output.ts';
 import type { NodeRow } from './lanes.ts';
 import { countsText, nodeRowsOf, statusText, stepDetail, stepStatus } from './lanes.ts';

@@ -23,8 +23,14 @@ import type {
   StartedRun,
   Targets,
 } from '../../orchestration/operations/index.ts';
-import { defaultBackWithinMs, isRunId, stepText } from '../../orchestration/plans/index.ts';
-import type { Step, Work, WorkLimits } from '../../orchestration/plans/index.ts';
+import {
+  defaultBackWithinMs,
+  isRunId,
+  stepText,
+  type Step,
+  type Work,
+} from '../../orchestration/plans/model/index.ts';
+import type { WorkLimits } from '../../orchestration/plans/engine/index.ts';
 import {
   clientCommand,
   collectRepeated,

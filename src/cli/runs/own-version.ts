@@ -1,7 +1,7 @@
 /** Packages this command's own version, for updating relays. */
 import { packageOf } from '../../orchestration/operations/index.ts';
 import type { Package } from '../../orchestration/operations/index.ts';
-import type { PackageFacts } from '../../orchestration/plans/index.ts';
+import type { PackageFacts } from '../../orchestration/plans/model/index.ts';
 import { packFiles } from '../daemons/relay-update/archive.ts';
 import { ownFiles } from '../daemons/relay-update/own-package.ts';
 import { ownRoot } from '../daemons/relay-update/versions.ts';

@@ -1,7 +1,12 @@
 /** Compares two snapshots of a run's status, and returns one line for each change, for output that is not a terminal. */
 import { groupBy } from '../../lib/collections/index.ts';
-import { isOutcome, withoutIdleIterations } from '../../orchestration/plans/index.ts';
-import type { PlanView, StepView, TargetView } from '../../orchestration/plans/index.ts';
+import {
+  isOutcome,
+  withoutIdleIterations,
+  type PlanView,
+  type StepView,
+  type TargetView,
+} from '../../orchestration/plans/model/index.ts';
 import { escapeForTerminal } from '../command/output.ts';
 import { statusText, stepDetail, stepStatus } from './lanes.ts';
 

@@ -7,8 +7,11 @@ import {
   nodePlaceholder,
   stepsNamedBy,
   workText,
-} from '../../orchestration/plans/index.ts';
-import type { Condition, ListedStep, Plan, Step } from '../../orchestration/plans/index.ts';
+  type Condition,
+  type ListedStep,
+  type Plan,
+  type Step,
+} from '../../orchestration/plans/model/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
 

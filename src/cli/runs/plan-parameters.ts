@@ -5,11 +5,14 @@ import type { OfflineContext, OperationContext } from '../../orchestration/opera
 import {
   jsonText,
   parseType,
-  readPlanHeader,
   readTaskJson,
+  type ParameterValue,
+} from '../../orchestration/plans/model/index.ts';
+import {
+  readPlanHeader,
   selectorParameters,
-} from '../../orchestration/plans/index.ts';
-import type { DeclaredParameter, ParameterValue } from '../../orchestration/plans/index.ts';
+  type DeclaredParameter,
+} from '../../orchestration/plans/language/index.ts';
 import { warningPrinter } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';

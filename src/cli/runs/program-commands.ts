@@ -23,8 +23,14 @@ import {
   taskWorkFor,
 } from '../../orchestration/operations/index.ts';
 import type { AttachedWork, OperationContext, Targets } from '../../orchestration/operations/index.ts';
-import { isOk, isUserName, isVariableName, selectNodes } from '../../orchestration/plans/index.ts';
-import type { ProgramSettings, ProgramWork } from '../../orchestration/plans/index.ts';
+import {
+  isOk,
+  isUserName,
+  isVariableName,
+  type ProgramSettings,
+  type ProgramWork,
+} from '../../orchestration/plans/model/index.ts';
+import { selectNodes } from '../../orchestration/plans/language/index.ts';
 import {
   clientCommand,
   collectRepeated,

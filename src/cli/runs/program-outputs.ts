@@ -1,7 +1,13 @@
 /** The output of commands and scripts, with identical outputs grouped: "37 nodes: active". */
 import { printedLines } from '../../orchestration/outputs/index.ts';
-import { parseStepName, attemptOrderKey, isOk, isOutcome } from '../../orchestration/plans/index.ts';
-import type { PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
+import {
+  parseStepName,
+  isOk,
+  isOutcome,
+  type PlanView,
+  type TargetView,
+} from '../../orchestration/plans/model/index.ts';
+import { attemptOrderKey, type RunFacts } from '../../orchestration/plans/engine/index.ts';
 import { amountOfBytes, escapeForTerminal } from '../command/output.ts';
 import { statusText } from './lanes.ts';
 

@@ -16,7 +16,8 @@ import {
   withdrawPlan,
 } from '../../orchestration/operations/index.ts';
 import type { PublishedPlan, PublishOutcome, PublishRequest } from '../../orchestration/operations/index.ts';
-import { jsonText, proofLines } from '../../orchestration/plans/index.ts';
+import { jsonText } from '../../orchestration/plans/model/index.ts';
+import { proofLines } from '../../orchestration/plans/analysis/index.ts';
 import { clientCommand, collectRepeated, optionalDuration, timeoutOf } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';

@@ -1,6 +1,12 @@
 /** What `reruns wait` prints. Its run has one step and no targets, so a table of steps would only repeat these lines. */
-import { isAdHoc, rerunWaitPlanName, waitsForRerunsJob } from '../../orchestration/plans/index.ts';
-import type { Plan, PlanResult, PlanView } from '../../orchestration/plans/index.ts';
+import {
+  isAdHoc,
+  rerunWaitPlanName,
+  type Plan,
+  type PlanResult,
+  type PlanView,
+} from '../../orchestration/plans/model/index.ts';
+import { waitsForRerunsJob } from '../../orchestration/plans/engine/index.ts';
 import { escapeForTerminal } from '../command/output.ts';
 
 export const isRerunWait = (plan: Plan): boolean => plan.name === rerunWaitPlanName && isAdHoc(plan);

@@ -1,5 +1,6 @@
 /** Shows a run in progress: a table on a terminal, lines elsewhere. */
-import { runTitle, type PlanView, type RunFacts } from '../../orchestration/plans/index.ts';
+import { runTitle, type PlanView } from '../../orchestration/plans/model/index.ts';
+import type { RunFacts } from '../../orchestration/plans/engine/index.ts';
 import type { CommandEnvironment, OutputStream, FuturesClient } from '../command/environment.ts';
 import { roughDuration, escapeForTerminal } from '../command/output.ts';
 import { liveTable, windowText } from './live-table.ts';

@@ -1,14 +1,16 @@
 /** The status or result of a run, as text, as JSON and as an exit code. */
 import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
+import { awaitedRunIn, missedCleanupsText, type RunFacts } from '../../orchestration/plans/engine/index.ts';
 import {
-  awaitedRunIn,
   isProgram,
   isSigned,
-  missedCleanupsText,
   runTitle,
   streamsOf,
-} from '../../orchestration/plans/index.ts';
-import type { PlanResult, PlanRun, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
+  type PlanResult,
+  type PlanRun,
+  type PlanView,
+  type TargetView,
+} from '../../orchestration/plans/model/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { exitCodes } from '../command/exit-codes.ts';
 import type { ExitCode } from '../command/exit-codes.ts';

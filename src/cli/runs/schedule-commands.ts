@@ -18,7 +18,7 @@ import type {
   ScheduleRequest,
   ScheduleStatus,
 } from '../../orchestration/operations/index.ts';
-import { filesAsWritten } from '../../orchestration/plans/index.ts';
+import { filesAsWritten } from '../../orchestration/plans/language/index.ts';
 import {
   calendarProblem,
   nextTime,

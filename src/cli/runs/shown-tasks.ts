@@ -1,6 +1,11 @@
 /** Prints the list of tasks, or the description of one. */
-import { allTasks, knownTaskOf } from '../../orchestration/plans/index.ts';
-import type { KnownTask, ListedTask, TaskAnswer } from '../../orchestration/plans/index.ts';
+import { allTasks } from '../../protocol/keys/index.ts';
+import {
+  knownTaskOf,
+  type KnownTask,
+  type ListedTask,
+  type TaskAnswer,
+} from '../../orchestration/plans/records/index.ts';
 import { writeJson } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';

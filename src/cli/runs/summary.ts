@@ -6,8 +6,11 @@ import {
   withIterationFields,
   changedInSpiteOfNoop,
   isOk,
-} from '../../orchestration/plans/index.ts';
-import type { PlanResult, PlanRun, PlanView, StepResult } from '../../orchestration/plans/index.ts';
+  type PlanResult,
+  type PlanRun,
+  type PlanView,
+  type StepResult,
+} from '../../orchestration/plans/model/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
 import { statusText } from './lanes.ts';

@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import { decodeText, encodingProblem } from '../../lib/text/index.ts';
 import { isObject } from '../../lib/values/index.ts';
 import type { TaskArgument } from '../../orchestration/operations/index.ts';
-import { readTaskJson, taskJsonProblem } from '../../orchestration/plans/index.ts';
+import { readTaskJson, taskJsonProblem } from '../../orchestration/plans/model/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { standardInput } from '../command/standard-input.ts';

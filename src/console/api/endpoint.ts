@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { isObject } from '../../lib/values/index.ts';
 import { RequestWarnings, type OperationContext } from '../../orchestration/operations/index.ts';
-import { jsonText } from '../../orchestration/plans/index.ts';
+import { jsonText } from '../../orchestration/plans/model/index.ts';
 import { HttpError } from '../http/problems.ts';
 import type { Call, Route } from '../part.ts';
 import type { Person } from '../people/person.ts';

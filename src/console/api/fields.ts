@@ -1,7 +1,7 @@
 /** The schemas that several endpoints share. */
 import * as v from 'valibot';
 import { isObject } from '../../lib/values/index.ts';
-import type { ParameterValue } from '../../orchestration/plans/index.ts';
+import type { ParameterValue } from '../../orchestration/plans/model/index.ts';
 
 export const described = <Schema extends v.GenericSchema>(schema: Schema, text: string) =>
   v.pipe(schema, v.description<v.InferOutput<Schema>, string>(text));

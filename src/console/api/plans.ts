@@ -7,7 +7,8 @@ import {
   startPublished,
   type PublishedPlan,
 } from '../../orchestration/operations/index.ts';
-import { parameterInput, planRunKey } from '../../orchestration/plans/index.ts';
+import { parameterInput } from '../../orchestration/plans/analysis/index.ts';
+import { planRunKey } from '../../protocol/keys/index.ts';
 import type { Scope } from '../../protocol/scopes/index.ts';
 import { jsonEndpoint, type Endpoint } from './endpoint.ts';
 import {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
 import { watchRun } from '../../orchestration/operations/index.ts';
-import { jsonText } from '../../orchestration/plans/index.ts';
+import { jsonText } from '../../orchestration/plans/model/index.ts';
 import { httpErrorOf, problemOf } from '../http/problems.ts';
 import { streamEndpoint, type Endpoint } from './endpoint.ts';
 import { runJson, findVisibleRun, runParams, runSchema } from './runs.ts';

@@ -8,7 +8,7 @@ import {
   type RunAddress,
   type RunStatus,
 } from '../../orchestration/operations/index.ts';
-import { withoutIdleIterations } from '../../orchestration/plans/index.ts';
+import { withoutIdleIterations } from '../../orchestration/plans/model/index.ts';
 import type { History } from '../history/history.ts';
 import { httpErrorOf } from '../http/problems.ts';
 import type { Person } from '../people/person.ts';

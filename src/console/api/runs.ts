@@ -12,7 +12,7 @@ import {
   type RunAddress,
   type RunStatus,
 } from '../../orchestration/operations/index.ts';
-import { planResultKey } from '../../orchestration/plans/index.ts';
+import { planResultKey } from '../../protocol/keys/index.ts';
 import { FutureRejectedError } from '../../client/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import type { Person } from '../people/person.ts';

@@ -14,7 +14,7 @@ import {
   listEvents,
   type StoreClient,
 } from '../../orchestration/operations/index.ts';
-import { awaitsRecord, readRunFacts } from '../../orchestration/plans/index.ts';
+import { awaitsRecord, readRunFacts } from '../../orchestration/plans/engine/index.ts';
 import { lastEventKey, type RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { parsePlanKey, planRunKey, planRunsPattern, resultKeyOfRun } from '../../protocol/keys/index.ts';

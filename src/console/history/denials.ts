@@ -1,6 +1,6 @@
 /** Finds out why the servers refused a request for a published plan. Its event does not say. */
 import { listAll, type StoreReader } from '../../orchestration/operations/index.ts';
-import { readRequestAnswer } from '../../orchestration/plans/index.ts';
+import { readRequestAnswer } from '../../orchestration/plans/records/index.ts';
 import type { RunEvent } from '../../protocol/events/index.ts';
 import { refusedContentType, requestKey } from '../../protocol/keys/index.ts';
 import { parsePrincipal } from '../../protocol/scopes/index.ts';

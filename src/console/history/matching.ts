@@ -1,5 +1,5 @@
 /** Finds the history's entries that match a query and that the reader may see, newest first. */
-import { wildcardMatcher } from '../../orchestration/plans/index.ts';
+import { wildcardMatcher } from '../../orchestration/plans/language/index.ts';
 import { principalDisplayName } from '../../orchestration/waits/index.ts';
 import type { HistoryDatabase } from './database.ts';
 import type { Index } from './rows.ts';

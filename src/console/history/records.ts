@@ -17,12 +17,16 @@ import {
   shownCause,
   publicCause,
   triggerOf,
-  unlistedCountIn,
-  whyUnknown,
   withoutQuotedOutput,
   workText,
-} from '../../orchestration/plans/index.ts';
-import type { Plan, PlanResult, PlanRun, Step, StepResult } from '../../orchestration/plans/index.ts';
+  type Plan,
+  type PlanResult,
+  type PlanRun,
+  type Step,
+  type StepResult,
+} from '../../orchestration/plans/model/index.ts';
+import { unlistedCountIn } from '../../orchestration/plans/records/index.ts';
+import { whyUnknown } from '../../orchestration/plans/engine/index.ts';
 import type { RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import type { HistoryAction, HistoryDetails, HistoryEntry, HistoryStatus } from './entries.ts';

@@ -4,7 +4,7 @@
  * Entry ids start with their time, and are listed newest first, so the page `after` a cursor has smaller ids. Bolt starts a separate run
  * for each operation on one node; a search can group the runs of one Bolt process, and the reruns of one change.
  */
-import { boltGroupTitle } from '../../orchestration/plans/index.ts';
+import { boltGroupTitle } from '../../orchestration/plans/model/index.ts';
 import type { HistoryDatabase } from './database.ts';
 import type { HistoryEntry, HistoryGap, HistoryStatus } from './entries.ts';
 import { matchingEntries, noUpperBound, type HistoryQuery, type Match } from './matching.ts';

@@ -3,7 +3,7 @@
  * This maps a normalised `KIND/NAME` to all of its spellings in the database: `u/alice` to `u/Alice` and `u/ALICE`, for example.
  */
 import type { Level } from 'level';
-import { wildcardMatcher } from '../../orchestration/plans/index.ts';
+import { wildcardMatcher } from '../../orchestration/plans/language/index.ts';
 import { decodedName } from '../../protocol/scopes/index.ts';
 
 export const normalisedName = (name: string): string => decodedName(name).normalize('NFKC').toLowerCase();

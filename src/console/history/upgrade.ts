@@ -1,11 +1,7 @@
 /** Brings a history in an earlier format up to date. A console of the last release can still use it afterwards. */
 import { ifAllowed, type StoreReader } from '../../orchestration/operations/index.ts';
-import {
-  autoRerunPlanName,
-  boltPlanName,
-  hasPrivateOutput,
-  readRunFacts,
-} from '../../orchestration/plans/index.ts';
+import { autoRerunPlanName, boltPlanName, hasPrivateOutput } from '../../orchestration/plans/model/index.ts';
+import { readRunFacts } from '../../orchestration/plans/engine/index.ts';
 import { planRunKey } from '../../protocol/keys/index.ts';
 import type { HistoryDatabase } from './database.ts';
 import type { OutputStore } from './output/store.ts';

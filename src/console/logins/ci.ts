@@ -5,7 +5,7 @@
  */
 import { decodeJwt, errors, type JWTPayload } from 'jose';
 import { verifiedClaims } from '../../lib/tokens/index.ts';
-import type { CiActor } from '../../orchestration/plans/index.ts';
+import type { CiActor } from '../../orchestration/plans/model/index.ts';
 import { accountName, canonicalName, isSegment } from '../../protocol/scopes/index.ts';
 import { fetchWith, messageWithCauses } from '../http/outgoing.ts';
 import { HttpError } from '../http/problems.ts';

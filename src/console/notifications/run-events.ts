@@ -6,9 +6,9 @@ import {
   isResultOfLoop,
   parseStepName,
   autoRerunPlanName,
-  readPlanResult,
   type PlanResult,
-} from '../../orchestration/plans/index.ts';
+} from '../../orchestration/plans/model/index.ts';
+import { readPlanResult } from '../../orchestration/plans/records/index.ts';
 import type { RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { planResultKey, planRunKey } from '../../protocol/keys/index.ts';

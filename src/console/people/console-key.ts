@@ -10,7 +10,7 @@ import {
   type KeyObject,
 } from 'node:crypto';
 import { SignJWT } from 'jose';
-import { ciActorClaims, type CiActor } from '../../orchestration/plans/index.ts';
+import { ciActorClaims, type CiActor } from '../../orchestration/plans/model/index.ts';
 
 export const tokenIssuer = 'futurestore-console';
 export const tokenAudience = 'futurestore';

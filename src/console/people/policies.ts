@@ -2,7 +2,7 @@
  * Generates the console's part of the cluster's policy document: a realm that accepts the console's tokens, and a policy and a binding for
  * each role. The Puppet module's function `console_policies` builds the same.
  */
-import type { CiActor } from '../../orchestration/plans/index.ts';
+import type { CiActor } from '../../orchestration/plans/model/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import {
   canonicalName,

@@ -11,7 +11,7 @@ import { setMaxListeners } from 'node:events';
 import { pause } from '../../lib/waiting/index.ts';
 import type { Client, ClientState } from '../../client/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
-import { hasPrivateOutput } from '../../orchestration/plans/index.ts';
+import { hasPrivateOutput } from '../../orchestration/plans/model/index.ts';
 import { principalDisplayName } from '../../orchestration/waits/index.ts';
 import { parseOrderKey } from '../../protocol/keys/index.ts';
 import type { ActionOutcome, ActionRequest, ConnectionStatus, Topic } from '../models/index.ts';

@@ -1,7 +1,11 @@
 /** Why an operation was refused. */
 import { FuturestoreError } from '../../protocol/index.ts';
-import { planProblemText, planRefusalReason } from '../plans/index.ts';
-import type { PlanProblem, PlanRefusalReason } from '../plans/index.ts';
+import {
+  planProblemText,
+  planRefusalReason,
+  type PlanProblem,
+  type PlanRefusalReason,
+} from '../plans/model/index.ts';
 
 /** Each reason with its error code, which decides the command's exit code. Both are public. */
 export const refusalCodes = {

@@ -37,7 +37,7 @@ export { listTurns, releaseTurn, turnEntries } from './turns.ts';
 export type { TurnEntry } from './turns.ts';
 export { forgetNodes, NodeHasValuesError, selectToForget, type ValuesChoice } from './nodes/forget.ts';
 export { checkGroupName, deleteGroup, setGroup, showGroup } from './nodes/groups.ts';
-export { nodeNamesText } from '../plans/index.ts';
+export { nodeNamesText } from '../plans/model/index.ts';
 export { readInventory } from './nodes/inventory.ts';
 export type { Inventory } from './nodes/inventory.ts';
 export { listNodeRuns, listNodes, type NodeRunList } from './nodes/list-nodes.ts';

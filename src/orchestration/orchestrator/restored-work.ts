@@ -4,16 +4,14 @@
  *
  * The operator can choose to skip `haltWork`, whereas `detachTurns` and `dropRequests` apply to every restore.
  */
+import { decide, readRunFacts, restoredResult } from '../plans/engine/index.ts';
+import { isOpenRequest } from '../plans/model/index.ts';
 import {
-  decide,
-  isOpenRequest,
-  readRunFacts,
   recordContentType,
-  restoredResult,
   writeOrderResult,
   writePlanResult,
   writeScheduleState,
-} from '../plans/index.ts';
+} from '../plans/records/index.ts';
 import { readRerunSettings } from '../reruns/index.ts';
 import { dueAt, knownSchedule, type KnownSchedule } from '../schedules/index.ts';
 import { resolveTo, type Future, type Operation } from '../../protocol/index.ts';

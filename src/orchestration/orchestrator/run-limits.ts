@@ -1,5 +1,5 @@
 /** How much work the orchestrator accepts at once, and how much the store keeps of finished runs. */
-import type { PlanRun } from '../plans/index.ts';
+import type { PlanRun } from '../plans/model/index.ts';
 
 export interface RunLimits {
   /** Runs in progress. */

@@ -2,10 +2,14 @@
  * Keeps an orchestrator running while its server leads. If the orchestrator's thread exits, the supervisor closes what it left
  * open and starts another after a pause, so the server is never affected.
  */
-import { requestsPattern, rerunSettingsKey } from '../../protocol/keys/index.ts';
+import {
+  requestsPattern,
+  rerunSettingsKey,
+  planRunsPattern,
+  schedulesPattern,
+} from '../../protocol/keys/index.ts';
 import { compilePolicies, type PolicyDocument } from '../../protocol/scopes/index.ts';
 import { turnsGrantedPattern, waitingRecordsPattern } from '../../protocol/waiting/index.ts';
-import { planRunsPattern, schedulesPattern } from '../plans/index.ts';
 import type { Orchestrator, OrchestratorOptions } from './orchestrator.ts';
 import { forgetGoneNodes } from './gone-nodes.ts';
 import { OpenConnections } from './open-connections.ts';

@@ -4,8 +4,8 @@ import { FuturestoreError } from '../../client/index.ts';
 import type { Stream, StreamChunk } from '../../client/index.ts';
 import { timerMsMax } from '../../protocol/index.ts';
 import { nodeOfKey, nodeRecordKey } from '../../protocol/keys/index.ts';
-import { hasOldRelay, nodesIn, oldRelayText, outputIsGone } from '../plans/index.ts';
-import type { OrderDataKind } from '../plans/index.ts';
+import { hasOldRelay, oldRelayText, outputIsGone, type OrderDataKind } from '../plans/model/index.ts';
+import { nodesIn } from '../plans/records/index.ts';
 import type { OutputClient, FetchedOutput } from './parts.ts';
 
 export interface CursorOptions {

@@ -1,6 +1,6 @@
 /** Validates PuppetDB's responses against its documented query API. */
 import { isObject } from '../../lib/values/index.ts';
-import { factLengthMax, defaultFacts } from '../plans/index.ts';
+import { factLengthMax, defaultFacts } from '../plans/model/index.ts';
 import type { PuppetReport } from '../work/index.ts';
 import { PuppetDbError } from './connection.ts';
 

@@ -6,7 +6,8 @@
  */
 import { deleteOperation, resolveOperation } from '../../client/index.ts';
 import { nodeGoneAfterMs, nodeRecordKey } from '../../protocol/keys/index.ts';
-import { recordContentType, defaultFacts, writeNodeRecord } from '../plans/index.ts';
+import { recordContentType, writeNodeRecord } from '../plans/records/index.ts';
+import { defaultFacts } from '../plans/model/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import type { AgentFacts, KnownAgent } from './answers.ts';

@@ -8,8 +8,7 @@
 import { resolveOperation } from '../../client/index.ts';
 import type { Client, SubscriptionEvent } from '../../client/index.ts';
 import { puppetDbAnswerKey } from '../../protocol/keys/index.ts';
-import { recordContentType, writeChosenNodes } from '../plans/index.ts';
-import type { ChosenNodes } from '../plans/index.ts';
+import { recordContentType, writeChosenNodes, type ChosenNodes } from '../plans/records/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { PuppetDbError } from './connection.ts';
 import type { PuppetDb } from './puppet-db.ts';

@@ -7,7 +7,7 @@
 import { resolveOperation, type Client } from '../../client/index.ts';
 import { rerunServiceKey, rerunServicesKey } from '../../protocol/keys/index.ts';
 import { object, readRecord, wholeNumber } from '../../protocol/schemas/index.ts';
-import { recordContentType } from '../plans/index.ts';
+import { recordContentType } from '../plans/records/index.ts';
 
 export interface Health {
   readonly problem?: string;

@@ -1,7 +1,7 @@
 /** Tells the orchestrator, when it asks, whether PuppetDB has stored all the catalogs and deactivations that it was sent. */
 import { resolveOperation, type Client } from '../../client/index.ts';
 import { rerunQueueReportKey, rerunQueueRequestKey } from '../../protocol/keys/index.ts';
-import { recordContentType } from '../plans/index.ts';
+import { recordContentType } from '../plans/records/index.ts';
 import { readQueueRequest, type QueueReport, type QueueRequest } from '../reruns/index.ts';
 import { PuppetDbError } from './connection.ts';
 import type { PuppetDb } from './puppet-db.ts';

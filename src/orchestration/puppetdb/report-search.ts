@@ -5,7 +5,7 @@
  * such as tags or noop.
  */
 import { formatDuration } from '../../protocol/index.ts';
-import type { OrderResult } from '../plans/index.ts';
+import type { OrderResult } from '../plans/model/index.ts';
 import { reportOutcome, shortCause } from '../work/index.ts';
 import type { Compilation, Report } from './answers.ts';
 import { ResponseTooLargeError } from './connection.ts';

@@ -6,8 +6,8 @@
 import type { Future, SubscriptionEvent } from '../../client/index.ts';
 import { noBytes } from '../../lib/values/index.ts';
 import { nodeOfKey, parsePlanOrOrderKey } from '../../protocol/keys/index.ts';
-import { readNodeRecord, readOrder } from '../plans/index.ts';
-import type { NodeRecord, OwnSchedule } from '../plans/index.ts';
+import { readNodeRecord, readOrder } from '../plans/records/index.ts';
+import type { NodeRecord, OwnSchedule } from '../plans/model/index.ts';
 import { agentRunOf } from './work.ts';
 import type { AgentRun } from './work.ts';
 

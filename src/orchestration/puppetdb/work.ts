@@ -1,5 +1,5 @@
 /** Which orders a node without a relay can carry out. */
-import type { Order } from '../plans/index.ts';
+import type { Order } from '../plans/model/index.ts';
 
 /** A regular run of `puppet agent`. */
 export interface AgentRun {

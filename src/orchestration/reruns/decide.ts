@@ -12,7 +12,9 @@ import {
   rerunNodeKey,
   rerunQuestionKey,
 } from '../../protocol/keys/index.ts';
-import { autoRerunPlanName, planOfWork, runIdAt, startRunWrite } from '../plans/index.ts';
+import { autoRerunPlanName, runIdAt } from '../plans/model/index.ts';
+import { planOfWork } from '../plans/engine/index.ts';
+import { startRunWrite } from '../plans/records/index.ts';
 import { unansweredInputs } from './blame.ts';
 import { labelledId } from './causes.ts';
 import { assertHoldsEndForReasons } from './hold-checks.ts';

@@ -6,7 +6,9 @@
  */
 import { planResultKey, planRunKey } from '../../protocol/keys/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
-import { autoRerunPlanName, isOk, orderStateOf, readPlanResult } from '../plans/index.ts';
+import { autoRerunPlanName, isOk } from '../plans/model/index.ts';
+import { orderStateOf } from '../plans/engine/index.ts';
+import { readPlanResult } from '../plans/records/index.ts';
 import { withBlame } from './blame.ts';
 import {
   brokenAfter,

@@ -3,7 +3,7 @@
  *
  * If its changed inputs call for a rerun, this looks for a reason to withhold it, and then for one to delay it.
  */
-import { nodeNamesText, oldRelayText } from '../plans/index.ts';
+import { nodeNamesText, oldRelayText } from '../plans/model/index.ts';
 import type { Audiences } from './audiences.ts';
 import { failureText } from './breakage.ts';
 import { causesText, fingerprintOf, wasUnreadable, type Cause } from './causes.ts';

@@ -18,16 +18,14 @@ import {
 import {
   agentStepsLeft,
   agentStepsLeftBy,
-  autoRerunPlanName,
   awaitedRunIn,
-  boltPlanName,
   RunRecords,
   runsAgent,
   withoutUnusedOutput,
   type AgentStepsLeft,
   type RerunWait,
-  type RerunWaitWork,
-} from '../plans/index.ts';
+} from '../plans/engine/index.ts';
+import { autoRerunPlanName, boltPlanName, type RerunWaitWork } from '../plans/model/index.ts';
 
 export interface PlanRunEntry {
   readonly plan: string;

@@ -24,7 +24,7 @@ import {
 } from '../../protocol/schemas/index.ts';
 import type { RecordReadResult, Schema } from '../../protocol/schemas/index.ts';
 import { parsePattern } from '../../protocol/scopes/index.ts';
-import { recordContentType } from '../plans/index.ts';
+import { recordContentType } from '../plans/records/index.ts';
 
 /**
  * Something that a Puppet run has read, with a digest of the value. A question is a collection of exported resources or a PuppetDB query,

@@ -21,7 +21,8 @@ import {
   type ParsedRerunKey,
 } from '../../protocol/keys/index.ts';
 import type { RecordReadResult } from '../../protocol/schemas/index.ts';
-import { hasOldRelay, autoRerunPlanName, readNodeRecord } from '../plans/index.ts';
+import { hasOldRelay, autoRerunPlanName } from '../plans/model/index.ts';
+import { readNodeRecord } from '../plans/records/index.ts';
 import { readNodeState, type NodeState } from './node-state.ts';
 import { PlanRuns } from './plan-runs.ts';
 import { presentAnswer, PresentInputs, type PresentAnswer, type PresentInput } from './present-inputs.ts';

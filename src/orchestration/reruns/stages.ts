@@ -9,7 +9,7 @@
  *
  * Changes overlap and are reverted, so whatever their reasons, no rerun starts while half of the consumers of its input are running Puppet.
  */
-import { nodeNamesText, runHeartbeatMs } from '../plans/index.ts';
+import { nodeNamesText, runHeartbeatMs } from '../plans/model/index.ts';
 import { nodesThatApplied, type Audiences } from './audiences.ts';
 import { failureText } from './breakage.ts';
 import { kindOfInput, type Cause } from './causes.ts';

@@ -8,7 +8,9 @@
  */
 import type { Future, Operation } from '../../protocol/index.ts';
 import { rerunQuestionKey, rerunQueueRequestKey } from '../../protocol/keys/index.ts';
-import { nodeNamesText, outcomeText, producersMax, rerunWaitWrite, type RerunWait } from '../plans/index.ts';
+import { nodeNamesText } from '../plans/model/index.ts';
+import { outcomeText, rerunWaitWrite, type RerunWait } from '../plans/engine/index.ts';
+import { producersMax } from '../plans/language/index.ts';
 import { awaitsDraft } from './node-status.ts';
 import type { OpenWait } from './plan-runs.ts';
 import { isInactive, isVanished } from './puppet-runs.ts';

@@ -3,13 +3,8 @@
  *
  * The result is a run, a refusal, or `wanted`: further facts about nodes, such as groups, with which the caller must try again.
  */
-import {
-  nodeRecordsByName,
-  unfitNodesProblem,
-  unknownResultProblem,
-  type PlanRun,
-  type Schedule,
-} from '../plans/index.ts';
+import { nodeRecordsByName, unfitNodesProblem, type PlanRun, type Schedule } from '../plans/model/index.ts';
+import { unknownResultProblem } from '../plans/engine/index.ts';
 import { newPublishedRun, resumedPublishedRun } from './published-run.ts';
 import type { PublishedResume, PublishedStart } from './published-run.ts';
 import { refused, type BuiltRun, type Inventory } from './types.ts';

@@ -1,7 +1,7 @@
 /** Computes, parses and formats a schedule's start times. A schedule starts once, or repeatedly by a calendar (a cron expression). */
 import { Cron } from 'croner';
 import { errorMessage } from '../../lib/values/index.ts';
-import type { Schedule } from '../plans/index.ts';
+import type { Schedule } from '../plans/model/index.ts';
 import { dayFieldsProblem, withoutWrappingRanges } from './calendar-advice.ts';
 
 type Times = Pick<Schedule, 'begins' | 'zone'>;

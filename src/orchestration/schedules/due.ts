@@ -1,5 +1,5 @@
 /** Decides whether a schedule must start a run at a given time. */
-import type { Schedule, ScheduleState } from '../plans/index.ts';
+import type { Schedule, ScheduleState } from '../plans/model/index.ts';
 import { lastTime, nextTime } from './calendar.ts';
 
 /** Without a window, a run that could not start on time starts at most this much later. */

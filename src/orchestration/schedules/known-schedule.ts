@@ -1,13 +1,9 @@
 /** Reads a schedule and its state from their futures. */
 import { noBytes } from '../../lib/values/index.ts';
 import { parseScheduleKey } from '../../protocol/keys/index.ts';
-import {
-  readSchedule,
-  readScheduleState,
-  type RecordReadResult,
-  type Schedule,
-  type ScheduleState,
-} from '../plans/index.ts';
+import { readSchedule, readScheduleState } from '../plans/records/index.ts';
+import type { RecordReadResult } from '../../protocol/schemas/index.ts';
+import type { Schedule, ScheduleState } from '../plans/model/index.ts';
 import type { Future } from '../../protocol/index.ts';
 
 /** A schedule as the store has it. */

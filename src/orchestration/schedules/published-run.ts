@@ -5,18 +5,10 @@
  * result with `wanted` asks the caller to fetch more data for selectors, such as groups or classes, into `inventory.further` and try again.
  */
 import { escapeForTerminal } from '../../lib/text/index.ts';
-import {
-  nodesWithoutCluster,
-  nodeRecordsByName,
-  readPlanHeader,
-  resumedRun,
-  selectGroup,
-  withEnforcedApprovals,
-  withSignature,
-  type FinishedRun,
-  type Parameters,
-  type Publication,
-} from '../plans/index.ts';
+import { nodesWithoutCluster, readPlanHeader, selectGroup } from '../plans/language/index.ts';
+import { nodeRecordsByName, withSignature, type Parameters, type Publication } from '../plans/model/index.ts';
+import { resumedRun, type FinishedRun } from '../plans/engine/index.ts';
+import { withEnforcedApprovals } from '../plans/analysis/index.ts';
 import { compileStored } from './stored-plan.ts';
 import { refused, type BuiltRun, type Inventory, type MissingFacts, type Refused } from './types.ts';
 

@@ -8,19 +8,21 @@
  */
 import {
   compilePlan,
-  planProblemText,
-  planRefusalReason,
   storedSources,
   type SelectorData,
-  type KnownNode,
-  type Plan,
   type PlanContext,
   type PlanHolder,
+  type MissingSelectorData,
+} from '../plans/language/index.ts';
+import {
+  planProblemText,
+  planRefusalReason,
+  type KnownNode,
+  type Plan,
   type PlanRefusalReason,
   type Schedule,
   type StoredPlan,
-  type MissingSelectorData,
-} from '../plans/index.ts';
+} from '../plans/model/index.ts';
 
 export const sensitiveParametersProblem = (holder: PlanHolder): string =>
   `${holder} cannot store sensitive parameters: have the task read a file on the node, or get the value of a future`;

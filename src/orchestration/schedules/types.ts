@@ -1,11 +1,6 @@
 /** The input and the results of building a run from a stored plan. */
-import type {
-  SelectorData,
-  KnownNode,
-  PlanRun,
-  RequestRefusal,
-  MissingSelectorData,
-} from '../plans/index.ts';
+import type { SelectorData, MissingSelectorData } from '../plans/language/index.ts';
+import type { KnownNode, PlanRun, RequestRefusal } from '../plans/model/index.ts';
 
 /** What the store knows about nodes. */
 export interface Inventory {

@@ -16,7 +16,7 @@ import {
 import type { Stats } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { codeOf } from '../../lib/values/index.ts';
-import type { FileContent } from '../plans/index.ts';
+import type { FileContent } from '../plans/model/index.ts';
 import { newFrame, payloadBytesMax } from './channel.ts';
 import type { Channel } from './channel.ts';
 import { fileProblem, TransferError } from './errors.ts';

@@ -1,7 +1,7 @@
 /** The checksum of a file is its SHA-256. That of a directory covers the path, mode and content of all its entries. */
 import { createHash } from 'node:crypto';
 import type { Hash } from 'node:crypto';
-import type { FileContent } from '../plans/index.ts';
+import type { FileContent } from '../plans/model/index.ts';
 import { TransferError } from './errors.ts';
 import type { Entry } from './notes.ts';
 

@@ -5,7 +5,7 @@
  * file's data follows its entry, `discard` withdraws the last file, and `tree_end` finishes the transfer.
  */
 import { fchmodSync, fchownSync, mkdirSync, openSync, unlinkSync } from 'node:fs';
-import type { FileContent } from '../plans/index.ts';
+import type { FileContent } from '../plans/model/index.ts';
 import type { Channel, Message } from './channel.ts';
 import { TransferError } from './errors.ts';
 import { NewFile } from './new-file.ts';

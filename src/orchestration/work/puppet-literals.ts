@@ -1,7 +1,6 @@
 /** Formats values as Puppet literals. */
 import { isList } from '../../lib/values/index.ts';
-import { WholeFloat } from '../plans/index.ts';
-import type { ClassSection, ParameterValue } from '../plans/index.ts';
+import { WholeFloat, type ClassSection, type ParameterValue } from '../plans/model/index.ts';
 
 /** In single quotes Puppet knows only two escapes, and interpolates nothing. */
 const quoted = (text: string): string => `'${text.replaceAll(/[\\']/g, String.raw`\$&`)}'`;

@@ -1,6 +1,5 @@
 /** Derives the outcome of a Puppet run from its report. The relay reads reports from disk, and the PuppetDB service from PuppetDB. */
-import { changedInSpiteOfNoop } from '../plans/index.ts';
-import type { OrderResult } from '../plans/index.ts';
+import { changedInSpiteOfNoop, type OrderResult } from '../plans/model/index.ts';
 
 type OutcomeWithCause = Pick<OrderResult, 'outcome' | 'cause'>;
 

@@ -4,8 +4,8 @@
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, sign, verify } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
-import { readSignedWork } from '../plans/index.ts';
-import type { SignedText, SignedWork } from '../plans/index.ts';
+import { readSignedWork } from '../plans/records/index.ts';
+import type { SignedText, SignedWork } from '../plans/model/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 
 export interface OperatorKey {

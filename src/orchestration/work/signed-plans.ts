@@ -10,25 +10,19 @@
  * The order carries a `SignedStep`: the step's name, the parameters, and the location and secret of the encrypted text (`place`).
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
+import { compilePlan, storedSources, type SelectedNodes } from '../plans/language/index.ts';
+import { canonicalWorkJson, readSignedPlan, readSignedText } from '../plans/records/index.ts';
 import {
-  compilePlan,
-  canonicalWorkJson,
   parseStepName,
-  readSignedPlan,
-  readSignedText,
-  storedSources,
   worksOf,
-} from '../plans/index.ts';
-import type {
-  Order,
-  RecordReadResult,
-  SelectedNodes,
-  SignedPlan,
-  SignedStep,
-  SignedText,
-  SignedWork,
-  Step,
-} from '../plans/index.ts';
+  type Order,
+  type SignedPlan,
+  type SignedStep,
+  type SignedText,
+  type SignedWork,
+  type Step,
+} from '../plans/model/index.ts';
+import type { RecordReadResult } from '../../protocol/schemas/index.ts';
 import { checkSigned } from './signatures.ts';
 import type { SignatureCheck } from './signatures.ts';
 

@@ -1,6 +1,7 @@
 /** Describes one task, or lists all of them. Local modules take precedence over a Puppet server. */
-import { allTasks, nearestName } from '../plans/index.ts';
-import type { ListedTask, TaskAnswer, TaskDescription } from '../plans/index.ts';
+import { allTasks } from '../../protocol/keys/index.ts';
+import { nearestName, type TaskDescription } from '../plans/model/index.ts';
+import type { ListedTask, TaskAnswer } from '../plans/records/index.ts';
 import type { TaskLibrary } from './task-library.ts';
 
 interface TaskServer {

@@ -11,12 +11,13 @@ import { setV8Flags } from '../../lib/garbage/index.ts';
 import {
   aliasesFor,
   knownTaskOf,
-  nearestName,
   readTask,
   splitTaskName,
   taskNamesInFiles,
-} from '../plans/index.ts';
-import type { KnownTask, ListedTask, TaskDescription } from '../plans/index.ts';
+  type KnownTask,
+  type ListedTask,
+} from '../plans/records/index.ts';
+import { nearestName, type TaskDescription } from '../plans/model/index.ts';
 import { checksumOf } from './checksums.ts';
 import { isDirectory, namesIn } from './task-places.ts';
 import type { TaskPlaces } from './task-places.ts';

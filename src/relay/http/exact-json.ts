@@ -2,7 +2,7 @@
  * Parses a JSON request body without rounding numbers. In JavaScript, 9007199254740993 becomes …992, and 1e400 is serialised as null. Such
  * a number is kept as text, in a `LongNumber`. It is allowed only in the body's field `json`, which becomes the value of a future.
  */
-import { jsonText, LongNumber } from '../../orchestration/plans/index.ts';
+import { jsonText, LongNumber } from '../../orchestration/plans/model/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
 import { FuturestoreError, parseJson } from '../../protocol/index.ts';
 

@@ -16,8 +16,13 @@ import {
 import { join } from 'node:path';
 import process from 'node:process';
 import { errorMessage } from '../../lib/values/index.ts';
-import { jsonText, readCatalog, withdrawnResult } from '../../orchestration/plans/index.ts';
-import type { CatalogValues, OrderResult } from '../../orchestration/plans/index.ts';
+import {
+  jsonText,
+  withdrawnResult,
+  type CatalogValues,
+  type OrderResult,
+} from '../../orchestration/plans/model/index.ts';
+import { readCatalog } from '../../orchestration/plans/records/index.ts';
 import { processId, systemShutdowns, type Shutdowns } from '../../orchestration/processes/index.ts';
 import { limits } from '../../protocol/index.ts';
 import { after } from '../timeouts.ts';

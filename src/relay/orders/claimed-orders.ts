@@ -8,14 +8,14 @@
  * known, and to `done` when the store has it.
  */
 import { strict as assert } from 'node:assert';
-import { withdrawnResult } from '../../orchestration/plans/index.ts';
-import type {
-  Order,
-  OrderResult,
-  PackageFacts,
-  ScriptWork,
-  TaskWork,
-} from '../../orchestration/plans/index.ts';
+import {
+  withdrawnResult,
+  type Order,
+  type OrderResult,
+  type PackageFacts,
+  type ScriptWork,
+  type TaskWork,
+} from '../../orchestration/plans/model/index.ts';
 import { nodeRunKey } from '../../protocol/keys/index.ts';
 import { until } from '../notifier.ts';
 import { modulePath, NodeTasks } from './node-tasks.ts';

@@ -1,6 +1,6 @@
 /** Captures what one command of an order prints: all of it in the order's output file, and its end in memory for the order's result. */
 import { join } from 'node:path';
-import { reportedBytesMax, type OrderResult } from '../../orchestration/plans/index.ts';
+import { reportedBytesMax, type OrderResult } from '../../orchestration/plans/model/index.ts';
 import { endOfOutput, writeResultFile, outputName, resultName, sensitiveName } from './kept-output.ts';
 import type { OutputWriter } from './kept-output.ts';
 import { fifos, Pipe } from './pipe.ts';

@@ -7,8 +7,8 @@
 import { createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import type { GeneralJWE } from 'jose';
 import { decrypt, isEncryptedFor } from '../../client/sealed/index.ts';
-import { sentBytesMax } from '../../orchestration/plans/index.ts';
-import type { CatalogKey, OrderResult, StoredPackage } from '../../orchestration/plans/index.ts';
+import { sentBytesMax } from '../../orchestration/plans/records/index.ts';
+import type { CatalogKey, OrderResult, StoredPackage } from '../../orchestration/plans/model/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { packagePartKey } from '../../protocol/keys/index.ts';
 import type { StateDirectory } from '../state-directory.ts';

@@ -6,8 +6,9 @@
  * that of another process with this node's certificate, such as the PuppetDB service.
  */
 import { noBytes } from '../../lib/values/index.ts';
-import { isInProgress, orderStateOf, readOrder } from '../../orchestration/plans/index.ts';
-import type { OrderResult } from '../../orchestration/plans/index.ts';
+import { isInProgress, orderStateOf } from '../../orchestration/plans/engine/index.ts';
+import { readOrder } from '../../orchestration/plans/records/index.ts';
+import type { OrderResult } from '../../orchestration/plans/model/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { orderResultKey } from '../../protocol/keys/index.ts';
 import { until } from '../notifier.ts';

@@ -2,7 +2,7 @@
  * Times the heartbeats of a long Puppet run. They show the orchestrator that the node is merely slow: one that a change has cut off looks
  * the same until its session expires.
  */
-import { autoRerunPlanName, runHeartbeatMs } from '../../orchestration/plans/index.ts';
+import { autoRerunPlanName, runHeartbeatMs } from '../../orchestration/plans/model/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { parseNodeKey, parseOrderKey } from '../../protocol/keys/index.ts';
 import { Notifier } from '../notifier.ts';

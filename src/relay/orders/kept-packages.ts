@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import type { StoredPackage } from '../../orchestration/plans/index.ts';
+import type { StoredPackage } from '../../orchestration/plans/model/index.ts';
 import type { Host } from '../host.ts';
 
 /** The same as the lifetime of a package in the store. */

@@ -15,8 +15,8 @@ import {
   publishedFacts,
   structuredFactLengthMax,
   defaultFacts,
-} from '../../orchestration/plans/index.ts';
-import type { NodeRecord } from '../../orchestration/plans/index.ts';
+  type NodeRecord,
+} from '../../orchestration/plans/model/index.ts';
 import { puppetPath } from '../../orchestration/work/index.ts';
 import { Notifier } from '../notifier.ts';
 import type { StateDirectory } from '../state-directory.ts';

@@ -5,8 +5,8 @@
 import { dayMs } from '../../lib/values/index.ts';
 import { backoffMs } from '../../lib/waiting/index.ts';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
-import { recordContentType, writeNodeRecord } from '../../orchestration/plans/index.ts';
-import type { NodeRecord } from '../../orchestration/plans/index.ts';
+import { recordContentType, writeNodeRecord } from '../../orchestration/plans/records/index.ts';
+import type { NodeRecord } from '../../orchestration/plans/model/index.ts';
 import { limits, type Operation } from '../../protocol/index.ts';
 import { certificateKey, connectionKey, nodeGoneAfterMs, nodeRecordKey } from '../../protocol/keys/index.ts';
 import { Notifier, until } from '../notifier.ts';

@@ -2,8 +2,7 @@
  * Keeps three futures about this node current in the store: its node record (what its relay can do, and its Puppet facts), its certificate,
  * and its connection status. Each `maintain` method runs until the relay stops.
  */
-import { relayAbilities } from '../../orchestration/plans/index.ts';
-import type { NodeRecord } from '../../orchestration/plans/index.ts';
+import { relayAbilities, type NodeRecord } from '../../orchestration/plans/model/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { parseNodeKey, parseOrderKey } from '../../protocol/keys/index.ts';
 import { Heartbeats } from './heartbeats.ts';

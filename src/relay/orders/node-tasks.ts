@@ -3,8 +3,11 @@ import { existsSync } from 'node:fs';
 import { resolveOperation } from '../../client/index.ts';
 import type { SubscriptionEvent } from '../../client/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
-import { recordContentType, writeTaskAnswer } from '../../orchestration/plans/index.ts';
-import type { TaskAnswer } from '../../orchestration/plans/index.ts';
+import {
+  recordContentType,
+  writeTaskAnswer,
+  type TaskAnswer,
+} from '../../orchestration/plans/records/index.ts';
 import { answerAboutTask, TaskLibrary } from '../../orchestration/work/index.ts';
 import type { TaskPlaces } from '../../orchestration/work/index.ts';
 import type { Operation } from '../../protocol/index.ts';

@@ -2,22 +2,22 @@
 import {
   hasOwnSignature,
   kindText,
+  signingAdvice,
+  type CatalogSection,
+  type Order,
+  type PackageFacts,
+  type ProgramWork,
+  type ScriptWork,
+  type SignedText,
+  type StoredPackage,
+  type TaskWork,
+  type Work,
+} from '../../orchestration/plans/model/index.ts';
+import {
   canonicalWorkJson,
   readPackageFacts,
   readStoredPackage,
-  signingAdvice,
-} from '../../orchestration/plans/index.ts';
-import type {
-  CatalogSection,
-  Order,
-  PackageFacts,
-  ProgramWork,
-  ScriptWork,
-  SignedText,
-  StoredPackage,
-  TaskWork,
-  Work,
-} from '../../orchestration/plans/index.ts';
+} from '../../orchestration/plans/records/index.ts';
 import { checkSigned } from '../../orchestration/work/index.ts';
 import type { SignatureCheck } from '../../orchestration/work/index.ts';
 import { isWithin, notInDirectories } from './allowed-directories.ts';

@@ -6,8 +6,8 @@
  */
 import { dirname, join } from 'node:path';
 import process from 'node:process';
-import { readOrderResult } from '../../orchestration/plans/index.ts';
-import type { OrderResult } from '../../orchestration/plans/index.ts';
+import { readOrderResult } from '../../orchestration/plans/records/index.ts';
+import type { OrderResult } from '../../orchestration/plans/model/index.ts';
 import { processId } from '../../orchestration/processes/index.ts';
 import type { Files } from '../files.ts';
 import type { Host } from '../host.ts';

@@ -3,22 +3,22 @@ import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   jsonText,
+  sentModesName,
+  type Order,
+  type ScriptWork,
+  type Sent,
+  type TaskWork,
+} from '../../orchestration/plans/model/index.ts';
+import {
   knownTaskOf,
   patchTask,
   readSentPackage,
   readSentModes,
-  sentModesName,
   taskValues,
   taskWorkOf,
-} from '../../orchestration/plans/index.ts';
-import type {
-  KnownTask,
-  Order,
-  ScriptWork,
-  Sent,
-  TaskAnswer,
-  TaskWork,
-} from '../../orchestration/plans/index.ts';
+  type KnownTask,
+  type TaskAnswer,
+} from '../../orchestration/plans/records/index.ts';
 import { pathsInBundledModule, checksumOf } from '../../orchestration/work/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { NodeTasks } from './node-tasks.ts';

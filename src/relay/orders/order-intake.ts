@@ -11,14 +11,16 @@ import { withAnySignal } from '../../lib/signals/index.ts';
 import {
   isAutoRerunOrder,
   callerKeyOfSignature,
-  readSignedWork,
   isParallel,
   isProgram,
   jsonText,
   sandboxProblem,
   withdrawnResult,
-} from '../../orchestration/plans/index.ts';
-import type { Order, OrderResult, RefusalCode } from '../../orchestration/plans/index.ts';
+  type Order,
+  type OrderResult,
+  type RefusalCode,
+} from '../../orchestration/plans/model/index.ts';
+import { readSignedWork } from '../../orchestration/plans/records/index.ts';
 import { until } from '../notifier.ts';
 import { puppetBusyCause, isLocked } from './catalog-lock.ts';
 import { ClaimedOrders } from './claimed-orders.ts';

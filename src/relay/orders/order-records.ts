@@ -4,7 +4,7 @@
  * It also records used signatures and the latest versions of signed plans, against replay.
  */
 import { strict as assert } from 'node:assert';
-import type { OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
+import type { OrderResult, PackageFacts } from '../../orchestration/plans/model/index.ts';
 import type { PlanVersion } from '../../orchestration/work/index.ts';
 import { Notifier } from '../notifier.ts';
 import type { StateDirectory } from '../state-directory.ts';

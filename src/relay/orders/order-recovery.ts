@@ -7,8 +7,8 @@
  * - `restarting`: the order was to restart or update the relay, so the new relay process finishes it.
  * - `ended`: the result is known, but must still be written to the store.
  */
-import { readOrder, windowEndOf } from '../../orchestration/plans/index.ts';
-import type { OrderResult } from '../../orchestration/plans/index.ts';
+import { readOrder, windowEndOf } from '../../orchestration/plans/records/index.ts';
+import type { OrderResult } from '../../orchestration/plans/model/index.ts';
 import type { ClaimedOrders, RunnerRecord } from './claimed-orders.ts';
 import { insecureDirectoryCause } from './order-check.ts';
 import type { OrderServices } from './order-parts.ts';

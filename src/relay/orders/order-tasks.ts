@@ -6,8 +6,12 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { isProgramWork } from '../../orchestration/plans/index.ts';
-import type { CatalogSection, Order, Work } from '../../orchestration/plans/index.ts';
+import {
+  isProgramWork,
+  type CatalogSection,
+  type Order,
+  type Work,
+} from '../../orchestration/plans/model/index.ts';
 import { manifestOf, puppetPath } from '../../orchestration/work/index.ts';
 import { parseOrderKey } from '../../protocol/keys/index.ts';
 import { localReportRoutes } from './local-reports.ts';

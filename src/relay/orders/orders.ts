@@ -5,7 +5,7 @@
  * This file only connects the parts and runs their loops. The subscription fills `SeenOrders`, from which `OrderIntake` starts the work.
  */
 import { setMaxListeners } from 'node:events';
-import { attachStream, sandboxProblem } from '../../orchestration/plans/index.ts';
+import { attachStream, sandboxProblem } from '../../orchestration/plans/model/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { ordersOfNodePattern } from '../../protocol/keys/index.ts';

@@ -8,8 +8,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { IncomingStream, StreamHandler } from '../../client/index.ts';
-import { outputIsGone } from '../../orchestration/plans/index.ts';
-import type { OrderDataKind } from '../../orchestration/plans/index.ts';
+import { outputIsGone, type OrderDataKind } from '../../orchestration/plans/model/index.ts';
 import { Notifier, until } from '../notifier.ts';
 import type { Files } from '../files.ts';
 import type { Host } from '../host.ts';

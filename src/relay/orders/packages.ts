@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { withAnySignal } from '../../lib/signals/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
-import type { OrderResult, StoredPackage } from '../../orchestration/plans/index.ts';
+import type { OrderResult, StoredPackage } from '../../orchestration/plans/model/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { packagePartKey } from '../../protocol/keys/index.ts';
 import { systemTimers } from '../timers.ts';

@@ -5,14 +5,16 @@
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
-import { jsonText, lastPathSegment, transferText } from '../../orchestration/plans/index.ts';
-import type {
-  FileWork,
-  Order,
-  ParameterValue,
-  ProgramWork,
-  TaskWork,
-} from '../../orchestration/plans/index.ts';
+import {
+  jsonText,
+  lastPathSegment,
+  transferText,
+  type FileWork,
+  type Order,
+  type ParameterValue,
+  type ProgramWork,
+  type TaskWork,
+} from '../../orchestration/plans/model/index.ts';
 import { puppetPath } from '../../orchestration/work/index.ts';
 import type { OrderFiles } from './order-files.ts';
 import { programPath } from './program-environment.ts';

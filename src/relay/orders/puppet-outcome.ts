@@ -1,5 +1,5 @@
 /** Determines the outcome of a Puppet run from its report, exit code and output. */
-import type { OrderResult } from '../../orchestration/plans/index.ts';
+import type { OrderResult } from '../../orchestration/plans/model/index.ts';
 import { errorOutcome, puppetErrorsIn, reportOutcome, shortCause } from '../../orchestration/work/index.ts';
 import { puppetBusyCause } from './catalog-lock.ts';
 import { readReport } from './puppet-report.ts';

@@ -1,6 +1,6 @@
 /** Reads tasks and their files from the node's Puppet server. */
-import { splitTaskName } from '../../orchestration/plans/index.ts';
-import type { ListedTask, TaskDescription } from '../../orchestration/plans/index.ts';
+import { splitTaskName, type ListedTask } from '../../orchestration/plans/records/index.ts';
+import type { TaskDescription } from '../../orchestration/plans/model/index.ts';
 import type { PuppetConnection } from './puppet-connection.ts';
 
 interface ServedFile {

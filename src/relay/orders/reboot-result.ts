@@ -3,8 +3,8 @@
  * order, that check decides instead, and the relay's start is enough.
  */
 import { noBytes } from '../../lib/values/index.ts';
-import { isFollowedByCheck, readOrder } from '../../orchestration/plans/index.ts';
-import type { OrderResult } from '../../orchestration/plans/index.ts';
+import { isFollowedByCheck, readOrder } from '../../orchestration/plans/records/index.ts';
+import type { OrderResult } from '../../orchestration/plans/model/index.ts';
 import { describeBoot } from '../../orchestration/processes/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
 import type { OrderServices } from './order-parts.ts';

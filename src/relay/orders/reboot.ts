@@ -1,5 +1,5 @@
 /** The command that reboots the machine, and the checks for whether updates require a reboot. */
-import type { Order, RebootWork } from '../../orchestration/plans/index.ts';
+import type { Order, RebootWork } from '../../orchestration/plans/model/index.ts';
 import { puppetPath } from '../../orchestration/work/index.ts';
 import { notNeededExitCode } from './task.ts';
 import type { Command } from './task.ts';

@@ -5,8 +5,9 @@
  */
 import { strict as assert } from 'node:assert';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
-import { orderStateOf, recordContentType, writeOrderResult } from '../../orchestration/plans/index.ts';
-import type { OrderResult } from '../../orchestration/plans/index.ts';
+import { orderStateOf } from '../../orchestration/plans/engine/index.ts';
+import { recordContentType, writeOrderResult } from '../../orchestration/plans/records/index.ts';
+import type { OrderResult } from '../../orchestration/plans/model/index.ts';
 import { FuturestoreError, limits } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { orderResultKey } from '../../protocol/keys/index.ts';

@@ -3,7 +3,7 @@
  * mounts, because a unit's file may be an old copy, or may have changed since systemd loaded it.
  */
 import { readFileSync } from 'node:fs';
-import type { WorkKind } from '../../orchestration/plans/index.ts';
+import type { WorkKind } from '../../orchestration/plans/model/index.ts';
 import type { OrderSettings } from './settings.ts';
 
 interface Mount {

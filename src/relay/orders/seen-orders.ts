@@ -5,8 +5,8 @@
  * has finished or was cancelled. It is rejected, and the order counts as lost, if the relay's session has expired.
  */
 import type { Future, SubscriptionEvent } from '../../client/index.ts';
-import { readOrder, windowEndOf } from '../../orchestration/plans/index.ts';
-import type { Order } from '../../orchestration/plans/index.ts';
+import { readOrder, windowEndOf } from '../../orchestration/plans/records/index.ts';
+import type { Order } from '../../orchestration/plans/model/index.ts';
 import { parseOrderKey } from '../../protocol/keys/index.ts';
 
 export interface SeenOrder {

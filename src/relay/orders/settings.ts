@@ -3,8 +3,13 @@ import { readTextFile } from '../../lib/text/index.ts';
 import { sectionOfProfile } from '../../client/index.ts';
 import type { ProfileSection } from '../../client/index.ts';
 import { errorMessage, isObject } from '../../lib/values/index.ts';
-import { classSources, isNodePath, workKinds } from '../../orchestration/plans/index.ts';
-import type { ClassSource, WorkKind } from '../../orchestration/plans/index.ts';
+import {
+  classSources,
+  isNodePath,
+  workKinds,
+  type ClassSource,
+  type WorkKind,
+} from '../../orchestration/plans/model/index.ts';
 import { checkOperatorKey } from '../../orchestration/work/index.ts';
 
 export interface OrderSettings {

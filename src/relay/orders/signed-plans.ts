@@ -2,8 +2,8 @@
  * Checks an order that claims to be a step of a plan that an operator has signed. The relay fetches that plan from the store, and verifies
  * the signature and that the plan contains this work. The module is loaded on demand, because it needs the plan compiler.
  */
-import { signedPlanBytesMax } from '../../orchestration/plans/index.ts';
-import type { Order, SignedStep } from '../../orchestration/plans/index.ts';
+import { signedPlanBytesMax } from '../../orchestration/plans/records/index.ts';
+import type { Order, SignedStep } from '../../orchestration/plans/model/index.ts';
 import { checkSignedStep } from '../../orchestration/work/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { OrderServices } from './order-parts.ts';

@@ -4,7 +4,7 @@
  * A stream carries an order's output or files between the node and a client. A caller key identifies the client that sent the order.
  */
 import type { StreamAcceptor, StreamHandler, SubscriptionEvent } from '../../client/index.ts';
-import { callerKeyOf } from '../../orchestration/plans/index.ts';
+import { callerKeyOf } from '../../orchestration/plans/model/index.ts';
 import { parseOrderKey } from '../../protocol/keys/index.ts';
 import { Notifier, until } from '../notifier.ts';
 import type { ReadingClient, Uplink } from '../uplink.ts';

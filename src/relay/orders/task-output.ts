@@ -6,8 +6,13 @@
  * false` means that the task changed nothing.
  */
 import { isList } from '../../lib/values/index.ts';
-import { jsonText, LongNumber, readTaskJson } from '../../orchestration/plans/index.ts';
-import type { OrderResult, ParameterValue } from '../../orchestration/plans/index.ts';
+import {
+  jsonText,
+  LongNumber,
+  readTaskJson,
+  type OrderResult,
+  type ParameterValue,
+} from '../../orchestration/plans/model/index.ts';
 import { SensitiveTextFilter } from './sensitive-text-filter.ts';
 import { isObject, taskError, resultWithError } from './task-result.ts';
 import type { TaskExit, TaskResult } from './task-result.ts';

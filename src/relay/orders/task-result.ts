@@ -1,6 +1,5 @@
 /** A task's result, by Bolt's rules: its stdout as an object, with `_error` if the task failed. */
-import { jsonText, WrittenNumber } from '../../orchestration/plans/index.ts';
-import type { ParameterValue } from '../../orchestration/plans/index.ts';
+import { jsonText, WrittenNumber, type ParameterValue } from '../../orchestration/plans/model/index.ts';
 
 export type TaskResult = Readonly<Record<string, ParameterValue>>;
 

@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessage } from '../../lib/values/index.ts';
-import type { Attachment, OrderResult, Placement } from '../../orchestration/plans/index.ts';
+import type { Attachment, OrderResult, Placement } from '../../orchestration/plans/model/index.ts';
 import type { RunnerLabel } from '../../orchestration/processes/index.ts';
 
 export interface RunnerInput {

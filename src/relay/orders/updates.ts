@@ -1,5 +1,5 @@
 /** Replaces this program with another version, delivered through the store. An operator has signed the digest of that version's archive. */
-import type { OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
+import type { OrderResult, PackageFacts } from '../../orchestration/plans/model/index.ts';
 import { fetchPackage, runPreparation } from './packages.ts';
 import type { PreparationLimits, PackageStore } from './packages.ts';
 

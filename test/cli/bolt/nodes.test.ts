@@ -1,10 +1,10 @@
 /** What Bolt learns about nodes: the inventory, whether one is reachable, and how its runs are listed. */
 import { describe, expect, test } from 'vitest';
 import { checkReachable, planTexts } from '../../../src/orchestration/operations/index.ts';
-import { groupKey, planRunKey, writeGroup } from '../../../src/orchestration/plans/index.ts';
-import type { NodeRecord } from '../../../src/orchestration/plans/index.ts';
+import { groupKey, planRunKey, connectionKey } from '../../../src/protocol/keys/index.ts';
+import { writeGroup } from '../../../src/orchestration/plans/records/index.ts';
+import type { NodeRecord } from '../../../src/orchestration/plans/model/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
-import { connectionKey } from '../../../src/protocol/keys/index.ts';
 import { FakeCluster, nodeRecordOf } from '../runs/support.ts';
 import { fakeClient, future, nowMs, runCommand } from '../support/command.ts';
 

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { FollowedRun } from '../../../src/orchestration/operations/index.ts';
 import type { StoreClient } from '../../../src/orchestration/operations/index.ts';
 import { outputSources } from '../../../src/orchestration/operations/index.ts';
-import { writePlanResult } from '../../../src/orchestration/plans/index.ts';
+import { writePlanResult } from '../../../src/orchestration/plans/records/index.ts';
 import { runCommand, temporaryDirectory, type Outcome } from '../support/command.ts';
 import { FakeCluster, nodeRecordOf, type Worker } from './support.ts';
 

@@ -2,13 +2,15 @@ import { createHash, generateKeyPairSync, randomBytes, verify } from 'node:crypt
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
+import { orderResultKey } from '../../../src/protocol/keys/index.ts';
+import { readOrder, readPlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import {
-  orderResultKey,
-  readOrder,
-  readPlanRun,
   WholeFloat,
-} from '../../../src/orchestration/plans/index.ts';
-import type { NodeRecord, Order, SignedText, SignedWork } from '../../../src/orchestration/plans/index.ts';
+  type NodeRecord,
+  type Order,
+  type SignedText,
+  type SignedWork,
+} from '../../../src/orchestration/plans/model/index.ts';
 import { makeOperatorKey } from '../../../src/orchestration/work/index.ts';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { future, runCommand, temporaryDirectory } from '../support/command.ts';

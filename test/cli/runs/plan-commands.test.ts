@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { OrderResult, WorkKind } from '../../../src/orchestration/plans/index.ts';
+import type { OrderResult, WorkKind } from '../../../src/orchestration/plans/model/index.ts';
 import type { CommandClient } from '../../../src/cli/index.ts';
 import { nowMs, runCommand, temporaryDirectory, type Outcome, type RunOptions } from '../support/command.ts';
 import { nodeRecordOf, FakeCluster } from './support.ts';

@@ -1,8 +1,8 @@
 /** What `reruns wait` prints. The test plays the servers, and reports each stage after the command has had time to show the last one. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { CommandClient } from '../../../src/cli/index.ts';
-import { orchestratorName, rerunWaitWrite } from '../../../src/orchestration/plans/index.ts';
-import type { RerunWait } from '../../../src/orchestration/plans/index.ts';
+import { orchestratorName } from '../../../src/protocol/events/index.ts';
+import { rerunWaitWrite, type RerunWait } from '../../../src/orchestration/plans/engine/index.ts';
 import { questionKey } from '../../../src/protocol/keys/index.ts';
 import { nowMs, runCommand, type Outcome } from '../support/command.ts';
 import { FakeCluster, nodeRecordOf } from './support.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.ts';
 import { Orchestration } from '../../../src/orchestration/index.ts';
-import { readPlanRun } from '../../../src/orchestration/plans/index.ts';
+import { readPlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import { runCommand, temporaryDirectory } from '../support/command.ts';
 import { FakeCluster, nodeRecordOf } from './support.ts';
 

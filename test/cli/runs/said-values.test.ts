@@ -3,8 +3,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished, expect, test } from 'vitest';
 import { canRepeat } from '../../../src/orchestration/operations/index.ts';
-import { readOrder, readPlanRun } from '../../../src/orchestration/plans/index.ts';
-import type { Order, OrderOutput, OrderResult } from '../../../src/orchestration/plans/index.ts';
+import { readOrder, readPlanRun } from '../../../src/orchestration/plans/records/index.ts';
+import type { Order, OrderOutput, OrderResult } from '../../../src/orchestration/plans/model/index.ts';
 import { runCommand, temporaryDirectory } from '../support/command.ts';
 import { nodeRecordOf, catalogKey, FakeCluster } from './support.ts';
 

@@ -4,14 +4,12 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { machineZone } from '../../../src/cli/runs/machine-zone.ts';
 import {
   readSchedule,
-  scheduleKey,
-  stateKeyOfSchedule,
   writeSchedule,
   writeScheduleState,
   writeTaskAnswer,
-  type Schedule,
-  type ScheduleState,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import { scheduleKey, stateKeyOfSchedule } from '../../../src/protocol/keys/index.ts';
+import type { Schedule, ScheduleState } from '../../../src/orchestration/plans/model/index.ts';
 import {
   future,
   nowMs,

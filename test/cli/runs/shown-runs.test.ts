@@ -5,8 +5,13 @@ import { outputLines } from '../../../src/cli/runs/program-outputs.ts';
 import { writeRun } from '../../../src/cli/runs/run-report.ts';
 import type { ShownRun } from '../../../src/cli/runs/shown-run.ts';
 import { writeSummary } from '../../../src/cli/runs/summary.ts';
-import { planView, withdrawnResult } from '../../../src/orchestration/plans/index.ts';
-import type { PlanView, StepView, TargetView } from '../../../src/orchestration/plans/index.ts';
+import { planView } from '../../../src/orchestration/plans/engine/index.ts';
+import {
+  withdrawnResult,
+  type PlanView,
+  type StepView,
+  type TargetView,
+} from '../../../src/orchestration/plans/model/index.ts';
 import { runWithOrders } from '../../support/run-with-orders.ts';
 
 const nowMs = 1_000_000;

@@ -2,21 +2,22 @@
 import type { CommandClient } from '../../../src/cli/index.ts';
 import { patternsOfRun } from '../../../src/orchestration/operations/runs/followed-run.ts';
 import type { SubscriptionEvent } from '../../../src/cli/command/environment.ts';
+import { decide, readRunFacts } from '../../../src/orchestration/plans/engine/index.ts';
 import {
-  decide,
   nodeRecordKey,
-  orchestratorName,
   orderResultKey,
   planResultKey,
-  readOrder,
-  readRunFacts,
   parsePlanOrOrderKey,
+} from '../../../src/protocol/keys/index.ts';
+import { orchestratorName } from '../../../src/protocol/events/index.ts';
+import {
+  readOrder,
   writeNodeRecord,
   writeOrder,
   writeOrderResult,
   writePlanResult,
-} from '../../../src/orchestration/plans/index.ts';
-import type { NodeRecord, Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import type { NodeRecord, Order, OrderResult } from '../../../src/orchestration/plans/model/index.ts';
 import { encryptCatalog } from '../../support/catalog-encryption.ts';
 import { FuturestoreError, type Future, type Operation } from '../../../src/protocol/index.ts';
 import { matches, parsePattern } from '../../../src/protocol/scopes/index.ts';

@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { readPlanRun } from '../../../src/orchestration/plans/index.ts';
+import { readPlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import { runCommand, temporaryDirectory } from '../support/command.ts';
 import { catalogKey, FakeCluster, nodeRecordOf } from './support.ts';
 

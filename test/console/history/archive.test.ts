@@ -13,13 +13,9 @@ import {
 import type { ArchiveClient } from '../../../src/console/history/archiver.ts';
 import { History } from '../../../src/console/history/history.ts';
 import { CheckedLevel } from '../../../src/lib/leveldb/index.ts';
-import {
-  autoRerunPlanName,
-  planOfWork,
-  writeOrderResult,
-  writePlanResult,
-  type PlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+import { autoRerunPlanName, type PlanRun } from '../../../src/orchestration/plans/model/index.ts';
+import { planOfWork } from '../../../src/orchestration/plans/engine/index.ts';
+import { writeOrderResult, writePlanResult } from '../../../src/orchestration/plans/records/index.ts';
 import {
   approvalKey,
   orderKey,

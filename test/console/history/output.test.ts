@@ -15,12 +15,9 @@ import {
   startPlan,
   type RunAddress,
 } from '../../../src/orchestration/operations/index.ts';
-import {
-  autoRerunPlanName,
-  planOfWork,
-  runIdAt,
-  writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+import { autoRerunPlanName, runIdAt } from '../../../src/orchestration/plans/model/index.ts';
+import { planOfWork } from '../../../src/orchestration/plans/engine/index.ts';
+import { writePlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import {
   connectionKey,
   ordersOfRunPattern,

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { conditionObserver } from '../../../src/console/notifications/conditions.ts';
 import { notificationSchema } from '../../../src/console/notifications/notification.ts';
 import type { NotificationInputs } from '../../../src/dashboard/index.ts';
-import type { ScheduleState } from '../../../src/orchestration/plans/index.ts';
+import type { ScheduleState } from '../../../src/orchestration/plans/model/index.ts';
 
 const noon = Date.UTC(2026, 0, 5, 12);
 const minuteMs = 60_000;

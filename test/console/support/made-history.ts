@@ -8,7 +8,8 @@ import {
   type StoredEntry,
 } from '../../../src/console/history/records.ts';
 import { RerunChanges } from '../../../src/console/history/rerun-changes.ts';
-import { boltDescription, planOfWork, type StepResult } from '../../../src/orchestration/plans/index.ts';
+import { boltDescription, type StepResult } from '../../../src/orchestration/plans/model/index.ts';
+import { planOfWork } from '../../../src/orchestration/plans/engine/index.ts';
 
 export interface MadeRun {
   readonly plan: string;

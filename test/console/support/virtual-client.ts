@@ -1,12 +1,8 @@
 /** The requests of a console's own client, on servers under virtual time. It reconnects after a timeout, and retries nothing. */
 import { FuturestoreError, resolveOperation } from '../../../src/client/index.ts';
-import {
-  planOfWork,
-  planResultKey,
-  planRunKey,
-  writePlanResult,
-  writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+import { planOfWork } from '../../../src/orchestration/plans/engine/index.ts';
+import { planResultKey, planRunKey } from '../../../src/protocol/keys/index.ts';
+import { writePlanResult, writePlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import type { AnswerBody, Operation } from '../../../src/protocol/index.ts';
 import type { Agent, AgentRequest, ServerCluster } from '../../store/server/support/server-cluster.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { entryErrorsOf, errorsOf, requirementOf } from '../../../src/dashboard/page/state/form-texts.ts';
 import { inputsOf, parametersOf } from '../../../src/dashboard/page/state/plan-form.ts';
-import { parameterInput } from '../../../src/orchestration/plans/index.ts';
+import { parameterInput } from '../../../src/orchestration/plans/analysis/index.ts';
 
 const field = (name: string, type: string) => ({ name, input: parameterInput(type) });
 

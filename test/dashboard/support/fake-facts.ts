@@ -2,7 +2,8 @@
 import type { Future } from '../../../src/client/index.ts';
 import { nodeRun, TurnQueues, type StoredRecord } from '../../../src/orchestration/waits/index.ts';
 import { type Wait } from '../../../src/protocol/waiting/index.ts';
-import { RunRecords, parsePlanOrOrderKey } from '../../../src/orchestration/plans/index.ts';
+import { RunRecords } from '../../../src/orchestration/plans/engine/index.ts';
+import { parsePlanOrOrderKey } from '../../../src/protocol/keys/index.ts';
 import type {
   Facts,
   PlanRunFact,

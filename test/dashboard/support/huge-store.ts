@@ -11,15 +11,13 @@ import {
 } from '../../../src/client/index.ts';
 import type { ClusterClient } from '../../../src/dashboard/server/cluster-source.ts';
 import { waitingRecordKey, writeWaitingRecord } from '../../../src/protocol/waiting/index.ts';
+import { orderKey, orderResultKey, planRunKey } from '../../../src/protocol/keys/index.ts';
+import { planOfWork } from '../../../src/orchestration/plans/engine/index.ts';
 import {
-  orderKey,
-  orderResultKey,
-  planOfWork,
-  planRunKey,
   writeOrder,
   writeOrderResult,
   writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
 import { welcome } from '../../client/support/world.ts';
 import { matches, parsePattern, type Pattern } from '../../../src/protocol/scopes/index.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { readPnml, writePnml } from '../../../src/orchestration/nets/index.ts';
-import { arrangedNet, planNet } from '../../../src/orchestration/plans/index.ts';
+import { arrangedNet, planNet } from '../../../src/orchestration/plans/analysis/index.ts';
 import { plan, step } from '../plans/support/small-plans.ts';
 import { grammarProblems } from './support/pnml-grammar.ts';
 

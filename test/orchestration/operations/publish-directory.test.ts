@@ -11,8 +11,9 @@ import {
   startPublished,
 } from '../../../src/orchestration/operations/index.ts';
 import type { PublishRequest } from '../../../src/orchestration/operations/index.ts';
-import { taskOfQuestionKey, writeTaskAnswer } from '../../../src/orchestration/plans/index.ts';
-import type { TaskDescription } from '../../../src/orchestration/plans/index.ts';
+import { taskOfQuestionKey } from '../../../src/protocol/keys/index.ts';
+import { writeTaskAnswer } from '../../../src/orchestration/plans/records/index.ts';
+import type { TaskDescription } from '../../../src/orchestration/plans/model/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { textOf } from '../orchestrator/support/plan-cluster.ts';
 import { PublishingCluster, requesterPolicies } from '../orchestrator/support/publishing.ts';

@@ -11,11 +11,13 @@ import {
   orderKey,
   orderResultKey,
   planRunKey,
-  readPlanResult,
   parsePlanOrOrderKey,
+} from '../../../src/protocol/keys/index.ts';
+import {
+  readPlanResult,
   writeOrderResult,
   writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
 import { TurnQueues } from '../../../src/orchestration/waits/index.ts';
 import type { Operation } from '../../../src/protocol/index.ts';
 import { compilePolicies } from '../../../src/protocol/scopes/index.ts';

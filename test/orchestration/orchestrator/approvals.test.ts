@@ -2,22 +2,20 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
   confirmationWrite,
+  type ApprovalRule,
+  type PlanRun,
+  type Step,
+} from '../../../src/orchestration/plans/model/index.ts';
+import {
   answerWrite,
-  approvalKey,
-  planRunKey,
   readQuestion,
-  resumedRun,
   writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
-import type {
-  ApprovalRule,
-  GivenAnswer,
-  PlanRun,
-  Question,
-  Step,
-} from '../../../src/orchestration/plans/index.ts';
+  type GivenAnswer,
+  type Question,
+} from '../../../src/orchestration/plans/records/index.ts';
+import { approvalKey, planRunKey, answerKey, questionKey } from '../../../src/protocol/keys/index.ts';
+import { resumedRun } from '../../../src/orchestration/plans/engine/index.ts';
 import { eventsPattern, type RunEvent } from '../../../src/protocol/events/index.ts';
-import { answerKey, questionKey } from '../../../src/protocol/keys/index.ts';
 import { encodeAuthor, type PolicyDocument } from '../../../src/protocol/scopes/index.ts';
 import { resolveOperation, type Agent } from '../../store/server/support/server-cluster.ts';
 import { approvalOf, planOf, runOf, stepOf } from '../plans/engine/support/plans.ts';

@@ -11,12 +11,9 @@ import {
   type OperationContext,
   type RunAddress,
 } from '../../../src/orchestration/operations/index.ts';
-import {
-  planResultKey,
-  readPlanResult,
-  writePlanResult,
-  type PlanResult,
-} from '../../../src/orchestration/plans/index.ts';
+import { planResultKey } from '../../../src/protocol/keys/index.ts';
+import { readPlanResult, writePlanResult } from '../../../src/orchestration/plans/records/index.ts';
+import type { PlanResult } from '../../../src/orchestration/plans/model/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { textOf } from './support/plan-cluster.ts';
 import { PublishingCluster } from './support/publishing.ts';

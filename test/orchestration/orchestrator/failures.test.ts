@@ -1,6 +1,6 @@
 /** An error of the orchestrator costs as little as possible: the record that causes it, or a pause. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { RunRecords, type RunFacts } from '../../../src/orchestration/plans/index.ts';
+import { RunRecords, type RunFacts } from '../../../src/orchestration/plans/engine/index.ts';
 import { WaitGraph } from '../../../src/orchestration/waits/index.ts';
 import { verdictKey, waitingRecordKey, writeWaitingRecord } from '../../../src/protocol/waiting/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';

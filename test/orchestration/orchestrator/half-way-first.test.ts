@@ -1,12 +1,8 @@
 /** What a new run does about a node that an earlier one has left half-way, and what clears that mark. */
 import { describe, expect, test } from 'vitest';
 import { addSchedule, type RunAddress } from '../../../src/orchestration/operations/index.ts';
-import {
-  planResultKey,
-  planRunKey,
-  writePlanResult,
-  writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+import { planResultKey, planRunKey } from '../../../src/protocol/keys/index.ts';
+import { writePlanResult, writePlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { planOf as storedPlanOf, runOf, stepOf } from '../plans/engine/support/plans.ts';
 import { textOf } from './support/plan-cluster.ts';

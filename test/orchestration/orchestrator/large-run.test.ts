@@ -10,15 +10,10 @@ import {
 } from '../../../src/console/history/records.ts';
 import { unfinishedNodesOf } from '../../../src/dashboard/server/incidents/unresolved-runs.ts';
 import { resumeRun, startPlan } from '../../../src/orchestration/operations/index.ts';
-import {
-  nodeRecordKey,
-  planResultKey,
-  planRunKey,
-  planView,
-  readRunFacts,
-  writeNodeRecord,
-  type PlanView,
-} from '../../../src/orchestration/plans/index.ts';
+import { nodeRecordKey, planResultKey, planRunKey } from '../../../src/protocol/keys/index.ts';
+import { planView, readRunFacts } from '../../../src/orchestration/plans/engine/index.ts';
+import { writeNodeRecord } from '../../../src/orchestration/plans/records/index.ts';
+import type { PlanView } from '../../../src/orchestration/plans/model/index.ts';
 import { inEnvelope } from '../../../src/orchestration/plans/records/envelope.ts';
 import { allRights, FakeFacts, snapshotOf } from '../../dashboard/support/fake-facts.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';

@@ -1,7 +1,8 @@
 /** When the leader stops a resumed or approved run, because it would undo the work of a newer one. */
 import { describe, expect, test } from 'vitest';
 import { addSchedule, type RunAddress } from '../../../src/orchestration/operations/index.ts';
-import { planResultKey, readPlanResult } from '../../../src/orchestration/plans/index.ts';
+import { planResultKey } from '../../../src/protocol/keys/index.ts';
+import { readPlanResult } from '../../../src/orchestration/plans/records/index.ts';
 import { ask, cleanup, limited, loop, plain, planOf, Site } from './support/queue-site.ts';
 
 const on = (nodes: string) => ({ parameters: { nodes } });

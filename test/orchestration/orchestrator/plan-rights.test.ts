@@ -1,11 +1,6 @@
 /** A run of a plan has the rights of whoever has started it, and what it has begun can always be ended. */
 import { afterEach, describe, expect, test } from 'vitest';
-import {
-  nodeRecordKey,
-  orderKey,
-  orderResultKey,
-  planRunKey,
-} from '../../../src/orchestration/plans/index.ts';
+import { nodeRecordKey, orderKey, orderResultKey, planRunKey } from '../../../src/protocol/keys/index.ts';
 import { canonicalJson, type PolicyDocument, type Revocation } from '../../../src/protocol/scopes/index.ts';
 import { planOf, runOf, stepOf } from '../plans/engine/support/plans.ts';
 import * as loops from '../plans/loops/support.ts';

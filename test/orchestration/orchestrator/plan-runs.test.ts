@@ -11,10 +11,9 @@ import {
   planResultKey,
   planRunKey,
   parsePlanOrOrderKey,
-  writePlanResult,
-  writePlanRun,
-  type OrderResult,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/protocol/keys/index.ts';
+import { writePlanResult, writePlanRun } from '../../../src/orchestration/plans/records/index.ts';
+import type { OrderResult } from '../../../src/orchestration/plans/model/index.ts';
 import { resolveTo } from '../../../src/protocol/index.ts';
 import type { PolicyDocument } from '../../../src/protocol/scopes/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';

@@ -1,18 +1,15 @@
 /** Nodes of a plan take the same turns as ordinary runs and `futurestore turn`. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { cancelledResult, readRunFacts, resumedRun } from '../../../src/orchestration/plans/engine/index.ts';
 import {
-  cancelledResult,
   nodeRecordKey,
   orderKey,
   orderResultKey,
   planResultKey,
   planRunKey,
-  readRunFacts,
-  writePlanResult,
-  type OrderResult,
-  type Step,
-  resumedRun,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/protocol/keys/index.ts';
+import { writePlanResult } from '../../../src/orchestration/plans/records/index.ts';
+import type { OrderResult, Step } from '../../../src/orchestration/plans/model/index.ts';
 import { turnMoveOperations } from '../../../src/orchestration/orchestrator/runs/turn-writes.ts';
 import {
   connectionKey,

@@ -2,17 +2,15 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import {
   approvalKey,
-  cancelledResult,
   orderKey,
   orderResultKey,
   packagePartKey,
   planResultKey,
   planRunKey,
-  readRunFacts,
-  writePlanResult,
-  writePlanRun,
-  type ParameterValue,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/protocol/keys/index.ts';
+import { cancelledResult, readRunFacts } from '../../../src/orchestration/plans/engine/index.ts';
+import { writePlanResult, writePlanRun } from '../../../src/orchestration/plans/records/index.ts';
+import type { ParameterValue } from '../../../src/orchestration/plans/model/index.ts';
 import { rejectionCodes } from '../../../src/protocol/index.ts';
 import { approvalOf, minuteMs, planOf, runOf, stepOf, work } from '../plans/engine/support/plans.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';

@@ -31,18 +31,18 @@ import { dropRequests } from '../../../src/orchestration/orchestrator/index.ts';
 import {
   planResultKey,
   planRunKey,
-  readRequestAnswer,
-  runPreview,
-  writePlanResult,
-  writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
-import type { Future, Operation } from '../../../src/protocol/index.ts';
-import {
   acceptedContentType,
   refusedContentType,
   requestKey,
   parseRequestKey,
 } from '../../../src/protocol/keys/index.ts';
+import {
+  readRequestAnswer,
+  writePlanResult,
+  writePlanRun,
+} from '../../../src/orchestration/plans/records/index.ts';
+import { runPreview } from '../../../src/orchestration/plans/model/index.ts';
+import type { Future, Operation } from '../../../src/protocol/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { textOf } from './support/plan-cluster.ts';
 import { PublishingCluster, requesterPolicies } from './support/publishing.ts';

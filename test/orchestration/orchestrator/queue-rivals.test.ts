@@ -8,13 +8,9 @@ import {
   startPlan,
 } from '../../../src/orchestration/operations/index.ts';
 import type { RunAddress } from '../../../src/orchestration/operations/index.ts';
-import {
-  planOfWork,
-  planRunKey,
-  writePlanRequest,
-  writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
-import { requestKey } from '../../../src/protocol/keys/index.ts';
+import { planOfWork } from '../../../src/orchestration/plans/engine/index.ts';
+import { planRunKey, requestKey } from '../../../src/protocol/keys/index.ts';
+import { writePlanRequest, writePlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { textOf } from './support/plan-cluster.ts';
 import { requesterPolicies } from './support/publishing.ts';

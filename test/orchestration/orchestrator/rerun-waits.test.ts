@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest';
-import type { PlanResult } from '../../../src/orchestration/plans/index.ts';
+import type { PlanResult } from '../../../src/orchestration/plans/model/index.ts';
 import type { QueueRequest } from '../../../src/orchestration/reruns/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { declareOperation } from './support/nodes.ts';

@@ -1,5 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { isAutoRerunOrder, readOrder } from '../../../src/orchestration/plans/index.ts';
+import { isAutoRerunOrder } from '../../../src/orchestration/plans/model/index.ts';
+import { readOrder } from '../../../src/orchestration/plans/records/index.ts';
 import { RerunSite } from '../../../src/orchestration/reruns/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { PlanCluster, teamPolicies } from './support/plan-cluster.ts';

@@ -2,7 +2,8 @@
 import { expect, test } from 'vitest';
 import { startOrchestrator, superviseOrchestrator } from '../../../src/orchestration/orchestrator/index.ts';
 import type { OrchestratorOptions } from '../../../src/orchestration/orchestrator/index.ts';
-import { approvalKey, planRunKey, writePlanRun } from '../../../src/orchestration/plans/index.ts';
+import { approvalKey, planRunKey } from '../../../src/protocol/keys/index.ts';
+import { writePlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import { silentLogger } from '../../../src/store/server/index.ts';
 import { resolveOperation, ServerCluster } from '../../store/server/support/server-cluster.ts';
 import { approvalOf, planOf, runOf, stepOf } from '../plans/engine/support/plans.ts';

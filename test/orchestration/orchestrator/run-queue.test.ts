@@ -4,21 +4,21 @@ import { RunHistory } from '../../../src/orchestration/orchestrator/runs/run-his
 import { RunIndex } from '../../../src/orchestration/orchestrator/runs/run-index.ts';
 import { RunQueue, type QueuedRun } from '../../../src/orchestration/orchestrator/runs/run-queue.ts';
 import { Driver } from '../../../src/orchestration/orchestrator/runtime/driver.ts';
+import { awaitedRunIn, decide, RunRecords } from '../../../src/orchestration/plans/engine/index.ts';
+import { orchestratorName } from '../../../src/protocol/events/index.ts';
 import {
-  awaitedRunIn,
-  decide,
-  orchestratorName,
   orderKey,
   orderResultKey,
   parsePlanOrOrderKey,
   planRunKey,
-  RunRecords,
+  questionKey,
+} from '../../../src/protocol/keys/index.ts';
+import {
   writeOrder,
   writeOrderResult,
   writePlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
 import { TurnQueues } from '../../../src/orchestration/waits/index.ts';
-import { questionKey } from '../../../src/protocol/keys/index.ts';
 import { VirtualTime } from '../../store/server/support/virtual-time.ts';
 import { planOf, runOf, stepOf } from '../plans/engine/support/plans.ts';
 

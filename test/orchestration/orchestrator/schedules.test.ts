@@ -4,26 +4,30 @@ import {
   groupKey,
   nodeRecordKey,
   nodeClassesKey,
+  resultKeyOfRun,
+  parsePlanOrOrderKey,
+  scheduleKey,
+  stateKeyOfSchedule,
+  taskQuestionKey,
+} from '../../../src/protocol/keys/index.ts';
+import {
   readOrder,
   readPlanResult,
   readPlanRun,
   readScheduleState,
-  resultKeyOfRun,
-  resumedRun,
-  parsePlanOrOrderKey,
-  scheduleKey,
-  stateKeyOfSchedule,
   writeGroup,
-  taskQuestionKey,
   writeNodeRecord,
   writeSchedule,
   writeScheduleState,
   writeTaskAnswer,
-  type PlanResult,
-  type Schedule,
-  type ScheduleState,
-  type TaskDescription,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import { resumedRun } from '../../../src/orchestration/plans/engine/index.ts';
+import type {
+  PlanResult,
+  Schedule,
+  ScheduleState,
+  TaskDescription,
+} from '../../../src/orchestration/plans/model/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
 import { canonicalJson, type PolicyDocument, type Revocation } from '../../../src/protocol/scopes/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';

@@ -1,7 +1,8 @@
 /** How a run waits for other runs of its plan. */
 import { describe, expect, test } from 'vitest';
 import { listPlanRuns, resumeRun, startPlan } from '../../../src/orchestration/operations/index.ts';
-import { planResultKey, planRunKey, writePlanRun } from '../../../src/orchestration/plans/index.ts';
+import { planResultKey, planRunKey } from '../../../src/protocol/keys/index.ts';
+import { writePlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { textOf } from './support/plan-cluster.ts';
 import { requesterPolicies } from './support/publishing.ts';

@@ -1,7 +1,7 @@
 /** Within a plan, a wait for a key that nobody is left to announce fails. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { verdictKey, waitingRecordKey, writeWaitingRecord } from '../../../src/protocol/waiting/index.ts';
-import type { Step } from '../../../src/orchestration/plans/index.ts';
+import type { Step } from '../../../src/orchestration/plans/model/index.ts';
 import { planOf, runOf, stepOf } from '../plans/engine/support/plans.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { declareOperation } from './support/nodes.ts';

@@ -1,11 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import {
-  planOfSteps,
-  planOfWork,
-  type Plan,
-  type PlanResult,
-  type WorkLimits,
-} from '../../../src/orchestration/plans/index.ts';
+import { planOfSteps, planOfWork, type WorkLimits } from '../../../src/orchestration/plans/engine/index.ts';
+import type { Plan, PlanResult } from '../../../src/orchestration/plans/model/index.ts';
 import { ModelRun } from './engine/support/model.ts';
 import { runOf, stepOf } from './engine/support/plans.ts';
 

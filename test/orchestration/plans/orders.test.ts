@@ -7,8 +7,8 @@ import {
   writeNodeRecord,
   writeOrder,
   writeOrderResult,
-} from '../../../src/orchestration/plans/index.ts';
-import type { Order, Work } from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import type { Order, Work } from '../../../src/orchestration/plans/model/index.ts';
 
 const shop: Work = {
   kind: 'apply',

@@ -1,13 +1,9 @@
 /** What a node can do again: only what it has really done, as the run had it then. */
 import { expect, test } from 'vitest';
-import {
-  lastStepOf,
-  orchestratorName,
-  orderKey,
-  planOfWork,
-  stepText,
-} from '../../../src/orchestration/plans/index.ts';
-import type { PlanRun, StepResult } from '../../../src/orchestration/plans/index.ts';
+import { lastStepOf, planOfWork } from '../../../src/orchestration/plans/engine/index.ts';
+import { orchestratorName } from '../../../src/protocol/events/index.ts';
+import { orderKey } from '../../../src/protocol/keys/index.ts';
+import { stepText, type PlanRun, type StepResult } from '../../../src/orchestration/plans/model/index.ts';
 import { future } from '../../cli/support/command.ts';
 
 const work = {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isRunId, runIdAt } from '../../../src/orchestration/plans/index.ts';
+import { isRunId, runIdAt } from '../../../src/orchestration/plans/model/index.ts';
 
 test('a run id starts with its date and minute', () => {
   const day = 24 * 3600 * 1000;

@@ -1,11 +1,6 @@
 import { expect, test } from 'vitest';
-import {
-  planOfSteps,
-  planOfWork,
-  runTitle,
-  withSelectors,
-  type Work,
-} from '../../../src/orchestration/plans/index.ts';
+import { planOfSteps, planOfWork } from '../../../src/orchestration/plans/engine/index.ts';
+import { runTitle, withSelectors, type Work } from '../../../src/orchestration/plans/model/index.ts';
 
 const uptime: Work = { kind: 'command', command: 'uptime' };
 const secret = 'hunter2';

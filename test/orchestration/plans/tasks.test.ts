@@ -4,8 +4,8 @@ import {
   taskNamesInFiles,
   taskValues,
   valueOfText,
-} from '../../../src/orchestration/plans/index.ts';
-import type { TaskFacts } from '../../../src/orchestration/plans/index.ts';
+  type TaskFacts,
+} from '../../../src/orchestration/plans/records/index.ts';
 
 const task = (metadata: object | undefined, files: readonly string[] = ['init.sh']): TaskFacts | string => {
   const text = metadata === undefined ? undefined : JSON.stringify(metadata);

@@ -5,13 +5,15 @@ import {
   orderResultKey,
   puppetDbAnswerKey,
   puppetDbQueryKey,
+} from '../../../src/protocol/keys/index.ts';
+import {
   readChosenNodes,
   readNodeRecord,
   readOrderResult,
   writeNodeRecord,
   writeOrder,
-} from '../../../src/orchestration/plans/index.ts';
-import type { NodeRecord, Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import type { NodeRecord, Order, OrderResult } from '../../../src/orchestration/plans/model/index.ts';
 import { Bridge, PuppetDb } from '../../../src/orchestration/puppetdb/index.ts';
 import type { BridgeOptions } from '../../../src/orchestration/puppetdb/index.ts';
 import type { Client } from '../../../src/client/index.ts';

@@ -7,11 +7,14 @@ import {
   readOrderResult,
   writeOrder,
   orderContentType,
-  orderKey,
-  orderResultKey,
-  packagePartKey,
-} from '../../../src/orchestration/plans/index.ts';
-import type { Order, OrderResult, StoredPackage, Work } from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import { orderKey, orderResultKey, packagePartKey } from '../../../src/protocol/keys/index.ts';
+import type {
+  Order,
+  OrderResult,
+  StoredPackage,
+  Work,
+} from '../../../src/orchestration/plans/model/index.ts';
 import type { Client } from '../../../src/client/index.ts';
 import { encrypt } from '../../../src/client/sealed/index.ts';
 import type { NodeOptions, OrderSettings, RelayOptions, Versions } from '../../../src/relay/index.ts';

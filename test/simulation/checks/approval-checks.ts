@@ -2,13 +2,9 @@
  * Checks approvals with a rule against the answers in the log, without the orchestrator's tally. A run gives orders only after enough
  * eligible people have approved its question, and is refused only by one of them. The simulated rules name users, and guard all steps.
  */
-import {
-  readPlanResult,
-  readPlanRun,
-  approvalRuleOf,
-  parsePlanOrOrderKey,
-  type ApprovalRule,
-} from '../../../src/orchestration/plans/index.ts';
+import { readPlanResult, readPlanRun } from '../../../src/orchestration/plans/records/index.ts';
+import { approvalRuleOf, type ApprovalRule } from '../../../src/orchestration/plans/model/index.ts';
+import { parsePlanOrOrderKey } from '../../../src/protocol/keys/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { violated } from './violation.ts';
 import { mentions } from '../product-messages.ts';

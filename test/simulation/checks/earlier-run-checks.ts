@@ -6,7 +6,7 @@
  * - A resume of a run that has stopped is a repair by hand, so it does not stop for the same nodes again.
  * - If it was resumed or approved, it rolls no node that a newer, successful run of its plan has rolled. It stops only for real work.
  */
-import type { LeftHalfWay, PlanResult, Step } from '../../../src/orchestration/plans/index.ts';
+import type { LeftHalfWay, PlanResult, Step } from '../../../src/orchestration/plans/model/index.ts';
 import { mentions } from '../product-messages.ts';
 import type { ProgramWorld } from '../programs.ts';
 import { areRivals, isRolled, overlap, type Run } from './second-run-facts.ts';

@@ -1,5 +1,5 @@
 /** Checks that each start, question, answer and end of a run has exactly one event, in its own revision, and that events are numbered without gaps. */
-import { cancellationIn } from '../../../src/orchestration/plans/index.ts';
+import { cancellationIn } from '../../../src/orchestration/plans/engine/index.ts';
 import { eventsPattern, type RunEvent } from '../../../src/protocol/events/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { parsePlanKey } from '../../../src/protocol/keys/index.ts';

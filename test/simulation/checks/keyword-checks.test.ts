@@ -4,13 +4,15 @@ import {
   cancelledResult,
   decide,
   resumedRun,
-  withdrawnResult,
   type OrderFacts,
+} from '../../../src/orchestration/plans/engine/index.ts';
+import {
+  withdrawnResult,
   type OrderResult,
   type Plan,
   type PlanResult,
   type PlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/model/index.ts';
 import { ModelRun } from '../../orchestration/plans/engine/support/model.ts';
 import { loop, planText, runOf, subPlan } from '../../orchestration/plans/loops/support.ts';
 import { finishedOrder, startedOrder, unclaimedOrder } from '../../support/order-facts.ts';

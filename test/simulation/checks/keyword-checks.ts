@@ -2,7 +2,13 @@
  * What `lockstep`, `always` and `for_each` promise, judged by when the nodes' processes ran. Work that its run has given up, as lost, timed
  * out or cancelled, counts as ended.
  */
-import type { LeftHalfWay, Plan, PlanResult, PlanRun, Step } from '../../../src/orchestration/plans/index.ts';
+import type {
+  LeftHalfWay,
+  Plan,
+  PlanResult,
+  PlanRun,
+  Step,
+} from '../../../src/orchestration/plans/model/index.ts';
 import { LoopChecks, type Judge } from './loop-checks.ts';
 import { ResumeChecks } from './resume-checks.ts';
 import { isRunning, RunLog, type LoggedOrder } from './run-log.ts';

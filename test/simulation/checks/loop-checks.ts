@@ -1,5 +1,5 @@
 /** What `for_each` promises, for one loop in a run and in all the runs that resume it. */
-import type { PlanResult, Step } from '../../../src/orchestration/plans/index.ts';
+import type { PlanResult, Step } from '../../../src/orchestration/plans/model/index.ts';
 import { hasFailed, type LoggedOrder, type RunLog } from './run-log.ts';
 import { isRollback, iterationOf, loopOf } from './step-rules.ts';
 

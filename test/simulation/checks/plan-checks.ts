@@ -3,19 +3,16 @@
  * begun after its window, none before an approval, and not more tries than the step has. Runs of a schedule never overlap. The first answer
  * to a question counts. What the nodes really do is judged in work-checks.ts.
  */
+import { isOk, type Plan, type Step } from '../../../src/orchestration/plans/model/index.ts';
 import {
-  isOk,
   orderKey,
   orderResultKey,
-  orderStateOf,
-  readOrder,
-  readPlanRun,
   resultKeyOfRun,
   parsePlanOrOrderKey,
-  type Plan,
-  type Step,
   type ParsedPlanOrOrderKey,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/protocol/keys/index.ts';
+import { orderStateOf } from '../../../src/orchestration/plans/engine/index.ts';
+import { readOrder, readPlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { keepsToWindow, loopOf, scheduledPlanName } from './step-rules.ts';
 import { violated } from './violation.ts';

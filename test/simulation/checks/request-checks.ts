@@ -2,12 +2,12 @@
  * Checks each run of a published plan at the moment at which it is written: it answers a request that is still open, it is the only run
  * for that request, it has its requester's name, and it keeps to the version and the nodes that are published then.
  */
+import { isOpenRequest } from '../../../src/orchestration/plans/model/index.ts';
 import {
-  isOpenRequest,
   readPlanRun,
   readPublication,
   readRequestAnswer,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { planOfPublication, parsePlanKey, parseRequestKey } from '../../../src/protocol/keys/index.ts';
 import { planOfRunId } from '../../../src/protocol/scopes/index.ts';

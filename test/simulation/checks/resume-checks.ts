@@ -1,11 +1,11 @@
 /** What the rules of resuming promise, judged by the orders and processes of a run and of all the runs that resume it. */
+import { halfWayWarnings } from '../../../src/orchestration/plans/engine/index.ts';
 import {
-  halfWayWarnings,
   isOk,
   type PlanResult,
   type PlanRun,
   type Step,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/model/index.ts';
 import type { Judge } from './loop-checks.ts';
 import type { LoggedOrder, RunLog } from './run-log.ts';
 import { isRollback, iterationOf, loopOf } from './step-rules.ts';

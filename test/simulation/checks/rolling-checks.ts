@@ -1,5 +1,5 @@
 /** A rolling step takes no member down while too many others have been off for so long that the servers must know it. */
-import type { Step } from '../../../src/orchestration/plans/index.ts';
+import type { Step } from '../../../src/orchestration/plans/model/index.ts';
 import type { FleetNode } from '../fleet/node.ts';
 import type { ProgramWorld } from '../programs.ts';
 import { nodesAtOnce } from './step-rules.ts';

@@ -1,5 +1,5 @@
 /** What happened to the orders of one run, and what follows from that alone. A moment is the number of an event. */
-import { isOk, type Outcome, type PlanRun, type Step } from '../../../src/orchestration/plans/index.ts';
+import { isOk, type Outcome, type PlanRun, type Step } from '../../../src/orchestration/plans/model/index.ts';
 import { isRollback, iterationOf } from './step-rules.ts';
 
 export interface LoggedOrder {

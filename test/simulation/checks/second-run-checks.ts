@@ -7,7 +7,8 @@
  * `earlier-run-checks.ts` judges what a run does about finished ones. Dry runs, runs with `beside`, and runs that may repair a node with a
  * kept turn are exempt.
  */
-import { parsePlanOrOrderKey, readPlanResult, readPlanRun } from '../../../src/orchestration/plans/index.ts';
+import { parsePlanOrOrderKey } from '../../../src/protocol/keys/index.ts';
+import { readPlanResult, readPlanRun } from '../../../src/orchestration/plans/records/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { mentions } from '../product-messages.ts';
 import type { ProgramWorld } from '../programs.ts';

@@ -2,8 +2,8 @@
  * What the checks of `fleet/second-runs.ts` know of a run. In those plans, the steps `early…` and `late…` have a limit. The latter follow the
  * approval, and so do the cleanups. A schedule's plan has its name as the description.
  */
-import type { LeftHalfWay, PlanRun, Step } from '../../../src/orchestration/plans/index.ts';
-import { withListedOrder } from '../../../src/orchestration/plans/index.ts';
+import type { LeftHalfWay, PlanRun, Step } from '../../../src/orchestration/plans/model/index.ts';
+import { withListedOrder } from '../../../src/orchestration/plans/records/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
 
 export const rolledPlanName = 'rolled';

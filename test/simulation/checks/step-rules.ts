@@ -1,5 +1,5 @@
 /** What the manual says about a step. The checks do not ask the engine's rules, or a bug there would change both sides. */
-import type { Plan, Step } from '../../../src/orchestration/plans/index.ts';
+import type { Plan, Step } from '../../../src/orchestration/plans/model/index.ts';
 
 /** Only the schedule begins this plan. */
 export const scheduledPlanName = 'scheduled';

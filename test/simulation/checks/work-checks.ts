@@ -6,18 +6,17 @@ import {
   isOk,
   isNodeWork,
   isParallel,
-  orderKey,
-  orderResultKey,
-  orderStateOf,
+  type PlanRun,
+  type Step,
+} from '../../../src/orchestration/plans/model/index.ts';
+import { orderKey, orderResultKey, parsePlanOrOrderKey } from '../../../src/protocol/keys/index.ts';
+import { orderStateOf, awaitsRecord } from '../../../src/orchestration/plans/engine/index.ts';
+import {
   readOrder,
   readOrderResult,
   readPlanResult,
-  awaitsRecord,
   readPlanRun,
-  parsePlanOrOrderKey,
-  type PlanRun,
-  type Step,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { wallStartMs } from '../clock.ts';
 import { hangingJob } from '../fleet/node-boot.ts';

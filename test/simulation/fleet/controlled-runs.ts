@@ -2,19 +2,21 @@
  * Runs whose approval needs two people. The requester and an outsider answer too, and everyone also answers too early, twice, or to another
  * question. Each run must finish, because both approvers answer in the end.
  */
+import { confirmationWrite, type PlanRun } from '../../../src/orchestration/plans/model/index.ts';
 import {
-  confirmationWrite,
   answerWrite,
-  approvalKey,
-  planResultKey,
-  planRunKey,
   readQuestion,
   startRunWrite,
   type GivenAnswer,
-  type PlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import {
+  approvalKey,
+  planResultKey,
+  planRunKey,
+  answerKey,
+  questionKey,
+} from '../../../src/protocol/keys/index.ts';
 import type { Future, Operation } from '../../../src/protocol/index.ts';
-import { answerKey, questionKey } from '../../../src/protocol/keys/index.ts';
 import { agentRealm, nameOf } from '../agent-policies.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';

@@ -1,5 +1,5 @@
 /** Draws plans with `lockstep`, `for_each` and `always`, as users write them. */
-import type { KnownNode, Plan } from '../../../src/orchestration/plans/index.ts';
+import type { KnownNode, Plan } from '../../../src/orchestration/plans/model/index.ts';
 import { cleanupName, lockstepDescription } from '../checks/step-rules.ts';
 import type { Random } from '../random.ts';
 import { turnName } from '../turn-takers.ts';

@@ -4,7 +4,7 @@ import {
   type KnownNode,
   type Plan,
   type Step,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/model/index.ts';
 import { compiledDespiteHazards } from '../../orchestration/plans/support/despite-hazards.ts';
 import type { Workload } from '../plan.ts';
 import type { Random } from '../random.ts';

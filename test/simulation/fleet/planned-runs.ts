@@ -4,23 +4,29 @@
  */
 import {
   confirmationWrite,
+  type KnownNode,
+  type PlanResult,
+  type PlanRun,
+} from '../../../src/orchestration/plans/model/index.ts';
+import {
   approvalKey,
-  awaitsRecord,
   nodeRecordKey,
   ordersOfRunPattern,
   planResultKey,
   planRunKey,
+} from '../../../src/protocol/keys/index.ts';
+import {
+  awaitsRecord,
   provisionalResult,
-  readNodeRecord,
-  readPlanResult,
   readRunFacts,
   resumedRun,
+} from '../../../src/orchestration/plans/engine/index.ts';
+import {
+  readNodeRecord,
+  readPlanResult,
   writePlanResult,
   writePlanRun,
-  type KnownNode,
-  type PlanResult,
-  type PlanRun,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
 import { type Future, type SnapshotReadPart } from '../../../src/protocol/index.ts';
 import type { ScriptedRun } from '../plan.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';

@@ -2,15 +2,14 @@
  * Plans that wait for reruns, or hold them back. One producer changes through a PuppetDB queue that takes seconds. Under faults a wait may
  * fail, but it must never succeed before every node has applied the change. Without faults it must succeed.
  */
+import { planOfWork } from '../../../src/orchestration/plans/engine/index.ts';
+import { planResultKey } from '../../../src/protocol/keys/index.ts';
 import {
-  planOfWork,
-  planResultKey,
   readPlanResult,
   startRunWrite,
   writePlanResult,
-  type Plan,
-  type PlanResult,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import type { Plan, PlanResult } from '../../../src/orchestration/plans/model/index.ts';
 import { PuppetDbError, serveQueueChecks } from '../../../src/orchestration/puppetdb/index.ts';
 import type { StoredNode } from '../../../src/orchestration/reruns/index.ts';
 import { hold, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';

@@ -9,7 +9,7 @@ import {
   type OperationContext,
   type RerunReport,
 } from '../../../src/orchestration/operations/index.ts';
-import { autoRerunPlanName } from '../../../src/orchestration/plans/index.ts';
+import { autoRerunPlanName } from '../../../src/orchestration/plans/model/index.ts';
 import { QuestionService } from '../../../src/orchestration/puppetdb/index.ts';
 import type { Change } from '../../../src/protocol/index.ts';
 import {

@@ -9,11 +9,11 @@ import {
   nodeRecordKey,
   planRunKey,
   resultKeyOfRun,
-  writePlanRequest,
-  writePublication,
-} from '../../../src/orchestration/plans/index.ts';
-import type { PlanRequest } from '../../../src/orchestration/plans/index.ts';
-import { publicationKey, requestKey } from '../../../src/protocol/keys/index.ts';
+  publicationKey,
+  requestKey,
+} from '../../../src/protocol/keys/index.ts';
+import { writePlanRequest, writePublication } from '../../../src/orchestration/plans/records/index.ts';
+import type { PlanRequest } from '../../../src/orchestration/plans/model/index.ts';
 import { agentRealm, nameOf, publishedPlanName as plan, requesterNumber } from '../agent-policies.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';

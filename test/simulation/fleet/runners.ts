@@ -8,7 +8,7 @@ import {
   withdrawnResult,
   type OrderResult,
   type Outcome,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/model/index.ts';
 import {
   outputName,
   runnerFiles,

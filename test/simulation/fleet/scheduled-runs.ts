@@ -6,14 +6,15 @@ import { resolveOperation } from '../../../src/client/index.ts';
 import {
   nodeRecordKey,
   planResultKey,
-  readScheduleState,
   scheduleKey,
   stateKeyOfSchedule,
+} from '../../../src/protocol/keys/index.ts';
+import {
+  readScheduleState,
   writeSchedule,
   writeScheduleState,
-  type Schedule,
-  type ScheduleState,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import type { Schedule, ScheduleState } from '../../../src/orchestration/plans/model/index.ts';
 import { scheduledPlanName } from '../checks/step-rules.ts';
 import { pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';

@@ -6,23 +6,27 @@
 import { resolveOperation } from '../../../src/client/index.ts';
 import {
   approvalKey,
-  confirmationWrite,
   nodeRecordKey,
   planResultKey,
+  scheduleKey,
+  stateKeyOfSchedule,
+} from '../../../src/protocol/keys/index.ts';
+import {
+  confirmationWrite,
+  type PlanResult,
+  type PlanRun,
+  type Schedule,
+} from '../../../src/orchestration/plans/model/index.ts';
+import {
   readPlanResult,
   readScheduleState,
-  resumedRun,
-  scheduleKey,
   startRunWrite,
-  stateKeyOfSchedule,
   withoutListedOrder,
   writePlanResult,
   writeSchedule,
   writeScheduleState,
-  type PlanResult,
-  type PlanRun,
-  type Schedule,
-} from '../../../src/orchestration/plans/index.ts';
+} from '../../../src/orchestration/plans/records/index.ts';
+import { resumedRun } from '../../../src/orchestration/plans/engine/index.ts';
 import { otherPlanName, rolledPlanName } from '../checks/second-run-facts.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';

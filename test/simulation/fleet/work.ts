@@ -1,5 +1,5 @@
 /** What simulated nodes really did. The checks of plans judge this, and not what the store says about it. */
-import type { Outcome } from '../../../src/orchestration/plans/index.ts';
+import type { Outcome } from '../../../src/orchestration/plans/model/index.ts';
 
 /** One execution of a program on a node. */
 export interface Work {

@@ -2,8 +2,9 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parse, stringify } from 'yaml';
-import { nodeRecordKey, writeNodeRecord } from '../../../src/orchestration/plans/index.ts';
-import type { NodeRecord, OrderResult } from '../../../src/orchestration/plans/index.ts';
+import { nodeRecordKey } from '../../../src/protocol/keys/index.ts';
+import { writeNodeRecord } from '../../../src/orchestration/plans/records/index.ts';
+import type { NodeRecord, OrderResult } from '../../../src/orchestration/plans/model/index.ts';
 import { nodeRecordOf, catalogKey, FakeCluster } from '../../cli/runs/support.ts';
 import { runCommand, temporaryDirectory } from '../../cli/support/command.ts';
 import { outputLines, wordsOf, type Step } from './format.ts';

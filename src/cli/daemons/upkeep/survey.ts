@@ -12,7 +12,8 @@ import {
   waitingRecords,
 } from '../../../orchestration/operations/index.ts';
 import type { DatedRecord, StoreReader } from '../../../orchestration/operations/index.ts';
-import { autoRerunPlanName, readPlanResult } from '../../../orchestration/plans/index.ts';
+import { autoRerunPlanName } from '../../../orchestration/plans/model/index.ts';
+import { readPlanResult } from '../../../orchestration/plans/records/index.ts';
 import { knownSchedule } from '../../../orchestration/schedules/index.ts';
 import { hasTurn, nodeRun, toneOf, turnQueuesIn } from '../../../orchestration/waits/index.ts';
 import type { NodeState } from '../../../orchestration/waits/index.ts';

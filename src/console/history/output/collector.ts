@@ -7,7 +7,7 @@
  */
 import { dayMs } from '../../../lib/values/index.ts';
 import type { StoreReader } from '../../../orchestration/operations/index.ts';
-import { autoRerunPlanName } from '../../../orchestration/plans/index.ts';
+import { autoRerunPlanName } from '../../../orchestration/plans/model/index.ts';
 import type { Logger } from '../../part.ts';
 import type { OutputSettings } from '../../settings.ts';
 import type { ArchiveClient } from '../archiver.ts';

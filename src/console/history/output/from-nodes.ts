@@ -7,7 +7,7 @@
  */
 import { ifAllowed, type StoreClient } from '../../../orchestration/operations/index.ts';
 import { OutputReader, type OutputPiece } from '../../../orchestration/outputs/index.ts';
-import { nodesIn } from '../../../orchestration/plans/index.ts';
+import { nodesIn } from '../../../orchestration/plans/records/index.ts';
 import { hasErrorCode } from '../../../protocol/index.ts';
 import { connectionKey, nodeRecordKey } from '../../../protocol/keys/index.ts';
 import {

@@ -6,14 +6,19 @@ import { expectsOutput, ifAllowed, listAll, outputSources } from '../../../orche
 import type { OutputSource, StoreReader } from '../../../orchestration/operations/index.ts';
 import {
   stepsByName,
-  wasNeverBegun,
   hasPrivateOutput,
   isOk,
   isOutcome,
+  type Step,
+  type TargetStatus,
+  type TargetView,
+} from '../../../orchestration/plans/model/index.ts';
+import {
+  wasNeverBegun,
   planView,
   readRunFacts,
-} from '../../../orchestration/plans/index.ts';
-import type { RunFacts, Step, TargetStatus, TargetView } from '../../../orchestration/plans/index.ts';
+  type RunFacts,
+} from '../../../orchestration/plans/engine/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { orderKey, orderResultKey, planResultKey, planRunKey } from '../../../protocol/keys/index.ts';
 import type { OutputSettings } from '../../settings.ts';

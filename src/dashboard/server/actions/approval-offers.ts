@@ -5,8 +5,9 @@
  * question record that lists the approvals so far, and each person writes an answer key of their own.
  */
 import { runPreview } from '../../../orchestration/operations/index.ts';
-import { stepsByName, approvalKey, personOf, approvalRuleOf } from '../../../orchestration/plans/index.ts';
-import { answerKey } from '../../../protocol/keys/index.ts';
+import { stepsByName, approvalRuleOf } from '../../../orchestration/plans/model/index.ts';
+import { approvalKey, answerKey } from '../../../protocol/keys/index.ts';
+import { personOf } from '../../../orchestration/plans/engine/index.ts';
 import type { Action, PendingApproval } from '../../models/index.ts';
 import type { RunState } from '../views/plans-snapshot.ts';
 import type { Rights } from './rights.ts';

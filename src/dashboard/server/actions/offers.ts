@@ -6,10 +6,9 @@
  * it cannot be undone. `text` describes an input field, whose value fills the empty string in the request.
  */
 import type { MemberStatus } from '../../../client/index.ts';
-import { nodeRecordKey, planRunKey } from '../../../orchestration/plans/index.ts';
+import { nodeRecordKey, planRunKey, nodeValuesPattern } from '../../../protocol/keys/index.ts';
 import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import { connectionKey } from '../../../orchestration/waits/index.ts';
-import { nodeValuesPattern } from '../../../protocol/keys/index.ts';
 import { turnAtWorkKey, turnGrantedKey } from '../../../protocol/waiting/index.ts';
 import { shellWord } from '../../../lib/values/index.ts';
 import type { Action, PendingApproval } from '../../models/index.ts';

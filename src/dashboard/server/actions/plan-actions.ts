@@ -15,7 +15,7 @@ import type {
   RefusalReason,
   RunAddress,
 } from '../../../orchestration/operations/index.ts';
-import { missedCleanupsText } from '../../../orchestration/plans/index.ts';
+import { missedCleanupsText } from '../../../orchestration/plans/engine/index.ts';
 import type { ActionOutcome, ActionRequest } from '../../models/index.ts';
 import { nameRangesText } from '../incidents/texts.ts';
 import type { PlansSnapshot } from '../views/plans-snapshot.ts';

@@ -6,15 +6,9 @@
  * would run, and `isFinal` means that the action cannot be undone.
  */
 import { canRepeat, remainingStepLine } from '../../../orchestration/operations/index.ts';
-import {
-  hasApprovalRule,
-  orderKey,
-  planOfWork,
-  planResultKey,
-  planRunKey,
-  stepText,
-  unfitNodesProblem,
-} from '../../../orchestration/plans/index.ts';
+import { hasApprovalRule, stepText, unfitNodesProblem } from '../../../orchestration/plans/model/index.ts';
+import { orderKey, planResultKey, planRunKey } from '../../../protocol/keys/index.ts';
+import { planOfWork } from '../../../orchestration/plans/engine/index.ts';
 import type { Action } from '../../models/index.ts';
 import type { NodeFacts } from '../facts/facts.ts';
 import { nameRangesText } from '../incidents/texts.ts';

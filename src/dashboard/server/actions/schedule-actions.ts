@@ -7,10 +7,10 @@ import {
   runSchedule,
   type OperationContext,
 } from '../../../orchestration/operations/index.ts';
-import { jsonText, planRunKey } from '../../../orchestration/plans/index.ts';
+import { jsonText } from '../../../orchestration/plans/model/index.ts';
+import { planRunKey, scheduleKey, stateKeyOfSchedule } from '../../../protocol/keys/index.ts';
 import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
-import { scheduleKey, stateKeyOfSchedule } from '../../../protocol/keys/index.ts';
 import type { Action, ActionRequest } from '../../models/index.ts';
 import { rethrowWithMessages } from './plan-actions.ts';
 import type { Rights } from './rights.ts';

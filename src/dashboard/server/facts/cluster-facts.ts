@@ -36,7 +36,8 @@ import {
   waitingRecordsPattern,
   withNode,
 } from '../../../protocol/keys/index.ts';
-import { RunRecords, type SelectorData } from '../../../orchestration/plans/index.ts';
+import { RunRecords } from '../../../orchestration/plans/engine/index.ts';
+import type { SelectorData } from '../../../orchestration/plans/language/index.ts';
 import type {
   NodeRecordFact,
   Facts,

@@ -1,7 +1,7 @@
 /** Extracts from each future of a subscription the data that the dashboard keeps. Undefined means that the future is ignored. */
 import { withoutValue } from '../../../protocol/index.ts';
 import type { Future } from '../../../client/index.ts';
-import { readNodeRecord } from '../../../orchestration/plans/index.ts';
+import { readNodeRecord } from '../../../orchestration/plans/records/index.ts';
 import { nodeRun, type RunOutcome } from '../../../orchestration/waits/index.ts';
 import { parsePlanOrOrderKey } from '../../../protocol/keys/index.ts';
 import { readWaitingRecord } from '../../../protocol/waiting/index.ts';

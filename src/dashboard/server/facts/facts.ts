@@ -9,7 +9,9 @@ import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import type { RerunReport } from '../../../orchestration/operations/index.ts';
 import type { MissedChange } from '../history/missed-reruns.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
-import type { SelectorData, NodeRecord, RunRecords } from '../../../orchestration/plans/index.ts';
+import type { SelectorData } from '../../../orchestration/plans/language/index.ts';
+import type { NodeRecord } from '../../../orchestration/plans/model/index.ts';
+import type { RunRecords } from '../../../orchestration/plans/engine/index.ts';
 
 /** A waiting record: a client's list of what it waits for, and of the keys that it will publish afterwards. */
 export interface WaitingRecordFact {

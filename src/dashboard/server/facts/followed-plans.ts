@@ -3,7 +3,7 @@
  * subscribes to the runs of each allowed plan, and to the orders of each run, because no pattern matches the orders of one plan.
  */
 import type { Future } from '../../../client/index.ts';
-import { ordersOfRunPattern, planRunKey } from '../../../orchestration/plans/index.ts';
+import { ordersOfRunPattern, planRunKey } from '../../../protocol/keys/index.ts';
 import type { PlanRunFact } from './facts.ts';
 import { FollowedKeys, type FollowedKeysOptions } from './followed-keys.ts';
 

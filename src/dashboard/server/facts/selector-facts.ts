@@ -1,5 +1,6 @@
 /** Node groups and classes. They can be large, so the subscription starts only when a filter first uses them. */
-import { classesIn, groupsIn, type SelectorData } from '../../../orchestration/plans/index.ts';
+import { classesIn, groupsIn } from '../../../orchestration/plans/records/index.ts';
+import type { SelectorData } from '../../../orchestration/plans/language/index.ts';
 import { groupKey, groupOfKey, nodeClassesKey, nodeOfKey } from '../../../protocol/keys/index.ts';
 import { FollowedKeys, type FollowedKeysOptions } from './followed-keys.ts';
 

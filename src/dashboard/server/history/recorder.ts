@@ -7,7 +7,7 @@
  */
 import { pause } from '../../../lib/waiting/index.ts';
 import { deleteOperation, FuturestoreError, resolveOperation, type Client } from '../../../client/index.ts';
-import { withoutQuotedOutput } from '../../../orchestration/plans/index.ts';
+import { withoutQuotedOutput } from '../../../orchestration/plans/model/index.ts';
 import { IncidentTracker, type HistoryWrite, type Observation } from './tracker.ts';
 import { noteKey, recordKey, weekMs, type IncidentRecord, type Note } from './records.ts';
 

@@ -4,7 +4,7 @@
  * A symptom is one observed problem, with a headline (`what`), advice and a link. The dashboard groups symptoms into
  * incidents by their `subject`, and by the subjects that could be their root cause (`because`).
  */
-import { isInProgress } from '../../../orchestration/plans/index.ts';
+import { isInProgress } from '../../../orchestration/plans/engine/index.ts';
 import type { NodeState } from '../../../orchestration/waits/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { RowRange } from '../../models/index.ts';

@@ -11,8 +11,13 @@ import {
   holderProblem,
   blockingHolder,
 } from '../../../orchestration/waits/index.ts';
-import type { StepView } from '../../../orchestration/plans/index.ts';
-import { parseStepName, isSigned, publicCause, shownCause } from '../../../orchestration/plans/index.ts';
+import {
+  parseStepName,
+  isSigned,
+  publicCause,
+  shownCause,
+  type StepView,
+} from '../../../orchestration/plans/model/index.ts';
 import { failedTargets } from '../views/failed-targets.ts';
 import type { Snapshot } from '../views/snapshot.ts';
 import type { PlansSnapshot, RunState } from '../views/plans-snapshot.ts';

@@ -1,5 +1,5 @@
 /** Decides whether one ad hoc run repeats the work of another. Their plans' names cannot tell: every command runs as the plan `command`. */
-import type { Step } from '../../../orchestration/plans/index.ts';
+import type { Step } from '../../../orchestration/plans/model/index.ts';
 import { canonicalJson } from '../../../protocol/scopes/index.ts';
 
 type Work = Step['work'];

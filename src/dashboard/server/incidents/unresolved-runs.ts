@@ -6,7 +6,7 @@ import {
   isAdHoc,
   type Step,
   type StepResult,
-} from '../../../orchestration/plans/index.ts';
+} from '../../../orchestration/plans/model/index.ts';
 import {
   stepsNeededBy,
   toneOfWorkStatus,

@@ -1,6 +1,7 @@
 /** Reads from a run's records who approved or refused each approval step, and when. */
 import type { Future } from '../../../client/index.ts';
-import { stepsByName, approvalRuleOf, type RunFacts } from '../../../orchestration/plans/index.ts';
+import { stepsByName, approvalRuleOf } from '../../../orchestration/plans/model/index.ts';
+import type { RunFacts } from '../../../orchestration/plans/engine/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { parsePlanKey } from '../../../protocol/keys/index.ts';
 

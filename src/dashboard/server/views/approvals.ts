@@ -2,10 +2,10 @@
 import {
   parseStepName,
   concurrencyOf,
-  tallyText,
   triggerOf,
   type Step,
-} from '../../../orchestration/plans/index.ts';
+} from '../../../orchestration/plans/model/index.ts';
+import { tallyText } from '../../../orchestration/plans/engine/index.ts';
 import { decodedName } from '../../../protocol/scopes/index.ts';
 import type { PendingApproval, ViewOf, RowRange } from '../../models/index.ts';
 import { pluralize, nameRangesText } from '../incidents/texts.ts';

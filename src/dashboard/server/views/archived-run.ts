@@ -1,5 +1,5 @@
 /** The parts of a run's page that come from a console's history: who did what, and the whole run once the servers have deleted it. */
-import { toleratedText, nameInIteration } from '../../../orchestration/plans/index.ts';
+import { toleratedText, nameInIteration } from '../../../orchestration/plans/model/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { decodedName } from '../../../protocol/scopes/index.ts';
 import type { RowRange, RunEventRow, StepRow, TargetRow, ViewOf } from '../../models/index.ts';

@@ -1,5 +1,6 @@
 /** Evaluates a filter as a selector, if it looks like one. */
-import { selectNodes, type KnownNode } from '../../../orchestration/plans/index.ts';
+import { selectNodes } from '../../../orchestration/plans/language/index.ts';
+import type { KnownNode } from '../../../orchestration/plans/model/index.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** Characters that mark a selector, such as 'web*' or 'web1,db1'. */

@@ -1,12 +1,6 @@
 /** Finds the nodes that failed in a plan run. */
-import {
-  attemptOrderKey,
-  isOk,
-  outcomeText,
-  type RunFacts,
-  type StepView,
-  type TargetView,
-} from '../../../orchestration/plans/index.ts';
+import { attemptOrderKey, outcomeText, type RunFacts } from '../../../orchestration/plans/engine/index.ts';
+import { isOk, type StepView, type TargetView } from '../../../orchestration/plans/model/index.ts';
 import type { NodeRun, NodeState } from '../../../orchestration/waits/index.ts';
 import type { RunState } from './plans-snapshot.ts';
 

@@ -1,5 +1,6 @@
 /** The latest order of each node. */
-import { isResultOfLoop, orderStatusOf, stepsByName } from '../../../orchestration/plans/index.ts';
+import { isResultOfLoop, stepsByName } from '../../../orchestration/plans/model/index.ts';
+import { orderStatusOf } from '../../../orchestration/plans/engine/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { LastOrder } from '../../models/index.ts';
 import { stepOfOrder, toneOfWorkStatus, type PlansSnapshot, type RunState } from './plans-snapshot.ts';

@@ -1,5 +1,5 @@
 /** Selects the steps inside loops that a run's page shows. A loop can have thousands, so the page gets those of one node. */
-import { nameInIteration, type StepView } from '../../../orchestration/plans/index.ts';
+import { nameInIteration, type StepView } from '../../../orchestration/plans/model/index.ts';
 import { toneOfWorkStatus } from './plans-snapshot.ts';
 
 /** The others are on the page of approvals, and among the steps of their nodes. */

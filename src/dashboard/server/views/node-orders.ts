@@ -1,10 +1,7 @@
 /** The list of recent orders on a node's page. */
-import {
-  orderStatusOf,
-  autoRerunPlanName,
-  orderKey,
-  type RunFacts,
-} from '../../../orchestration/plans/index.ts';
+import { orderStatusOf, type RunFacts } from '../../../orchestration/plans/engine/index.ts';
+import { autoRerunPlanName } from '../../../orchestration/plans/model/index.ts';
+import { orderKey } from '../../../protocol/keys/index.ts';
 import type { NodeOrder } from '../../models/index.ts';
 import { outputExpansionOf } from './output.ts';
 import { toneOfWorkStatus } from './plans-snapshot.ts';

@@ -12,7 +12,7 @@ import {
   type NodeState,
   type RunOutcome,
 } from '../../../orchestration/waits/index.ts';
-import type { NodeRecord } from '../../../orchestration/plans/index.ts';
+import type { NodeRecord } from '../../../orchestration/plans/model/index.ts';
 import { noPuppetRun } from '../../models/index.ts';
 import type {
   NodeWait,

@@ -1,11 +1,11 @@
 /** The view of a step's output. Running nodes are shown separately, and finished nodes with identical output are grouped. */
+import { attemptOrderKey } from '../../../orchestration/plans/engine/index.ts';
 import {
-  attemptOrderKey,
   isOutcome,
   isProgramWork,
   type Step,
   type TargetView,
-} from '../../../orchestration/plans/index.ts';
+} from '../../../orchestration/plans/model/index.ts';
 import type { NodeOutputGroup, OutputExpansion, StatusTone, Topic, ViewOf } from '../../models/index.ts';
 import type { ArchivedRun, FollowedArchive } from '../facts/followed-archive.ts';
 import type { Snapshot } from './snapshot.ts';

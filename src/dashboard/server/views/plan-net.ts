@@ -4,8 +4,15 @@
  * Each step is drawn as a lane of places (queued, running, done, failed, skipped), with its nodes as the tokens. A gate links the lane to a
  * place of an earlier step that it waits for. In the code, queued is `toCome`, running is `atWork`, and skipped is `leftOut`.
  */
-import { concurrencyOf, stepsNamedBy } from '../../../orchestration/plans/index.ts';
-import type { Condition, PlanView, Step, StepView, TargetView } from '../../../orchestration/plans/index.ts';
+import {
+  concurrencyOf,
+  stepsNamedBy,
+  type Condition,
+  type PlanView,
+  type Step,
+  type StepView,
+  type TargetView,
+} from '../../../orchestration/plans/model/index.ts';
 import type { RecentEvent, Lane, LaneGate, LanePlace, NameSample, ViewOf } from '../../models/index.ts';
 import type { Snapshot } from './snapshot.ts';
 import { answerText, toneOfWorkStatus, type RunState } from './plans-snapshot.ts';

@@ -13,16 +13,18 @@ import {
   resumableRun,
   resumedRun,
   resumeWarnings,
-  stepsByName,
   lastStepOf,
   planView,
+  type RunFacts,
+  type RunRecords,
+} from '../../../orchestration/plans/engine/index.ts';
+import {
+  stepsByName,
   runTitle,
   shownCause,
   type PlanView,
-  type RunFacts,
-  type RunRecords,
   type Step,
-} from '../../../orchestration/plans/index.ts';
+} from '../../../orchestration/plans/model/index.ts';
 import { parseOrderKey } from '../../../protocol/keys/index.ts';
 import { awaitingApproval, type StatusTone } from '../../models/index.ts';
 import type { PlanFacts, PlanRunFact } from '../facts/facts.ts';

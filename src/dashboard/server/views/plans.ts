@@ -1,11 +1,6 @@
 /** The views of the list of plan runs, and of one run with its steps and targets. */
-import {
-  awaitedRunIn,
-  withLoopsFolded,
-  groupBoltRuns,
-  triggerOf,
-  type RunFacts,
-} from '../../../orchestration/plans/index.ts';
+import { awaitedRunIn, type RunFacts } from '../../../orchestration/plans/engine/index.ts';
+import { withLoopsFolded, groupBoltRuns, triggerOf } from '../../../orchestration/plans/model/index.ts';
 import { dueAt, timeText } from '../../../orchestration/schedules/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { decodedName } from '../../../protocol/scopes/index.ts';

@@ -4,7 +4,7 @@ import {
   workText as stepWorkText,
   type PlanRun,
   type Step,
-} from '../../../orchestration/plans/index.ts';
+} from '../../../orchestration/plans/model/index.ts';
 import type { RunParameter } from '../../models/index.ts';
 
 export const workText = (work: Step['work']): string => {

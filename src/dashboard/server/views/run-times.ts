@@ -1,10 +1,6 @@
 /** The start and end times of a run's steps and targets. They come from the orders, which are deleted some time after the run. */
-import {
-  stepsByName,
-  type OrderFacts,
-  type Plan,
-  type RunFacts,
-} from '../../../orchestration/plans/index.ts';
+import { stepsByName, type Plan } from '../../../orchestration/plans/model/index.ts';
+import type { OrderFacts, RunFacts } from '../../../orchestration/plans/engine/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import { stepOfOrder } from './plans-snapshot.ts';
 

@@ -7,7 +7,7 @@ import {
   type Step,
   type StepView,
   type TargetView,
-} from '../../../orchestration/plans/index.ts';
+} from '../../../orchestration/plans/model/index.ts';
 import { awaitingApproval } from '../../models/index.ts';
 import type { StepRow, TargetRow } from '../../models/index.ts';
 import { pendingApproval } from './approvals.ts';

@@ -5,7 +5,7 @@
  * `streams.request` and `archive.output` start reading in the background, and return what has arrived so far.
  */
 import { createHash } from 'node:crypto';
-import { isOutcome, type TargetView } from '../../../orchestration/plans/index.ts';
+import { isOutcome, type TargetView } from '../../../orchestration/plans/model/index.ts';
 import type { ArchivedOutput, FollowedArchive } from '../facts/followed-archive.ts';
 import type { FollowedOutput, OrderOutput } from '../facts/followed-output.ts';
 import { linesOf } from '../facts/printed-lines.ts';

@@ -1,7 +1,8 @@
 /** The view for the frame around every page: the viewer's tabs, and the counts on them. */
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
-import { approvalKey, planRunKey } from '../../../orchestration/plans/index.ts';
 import {
+  approvalKey,
+  planRunKey,
   isBelowPlans,
   nodeRecordKey,
   publicationKey,

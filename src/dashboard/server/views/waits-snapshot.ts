@@ -21,7 +21,7 @@ import {
 } from '../../../orchestration/waits/index.ts';
 import { turnSubkeysPattern } from '../../../protocol/waiting/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
-import { workLeftOf } from '../../../orchestration/plans/index.ts';
+import { workLeftOf } from '../../../orchestration/plans/engine/index.ts';
 import type { Facts } from '../facts/facts.ts';
 import type { NodesSnapshot } from './nodes-snapshot.ts';
 import type { PlansSnapshot } from './plans-snapshot.ts';

@@ -4,16 +4,19 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { nodePathDescription, isDownloadDirectory, isNodePath, lastPathSegment } from '../../plans/index.ts';
-import type {
-  CommandWork,
-  FileContent,
-  FileWork,
-  ScriptWork,
-  Step,
-  UploadWork,
-  Work,
-} from '../../plans/index.ts';
+import {
+  nodePathDescription,
+  isDownloadDirectory,
+  isNodePath,
+  lastPathSegment,
+  type CommandWork,
+  type FileContent,
+  type FileWork,
+  type ScriptWork,
+  type Step,
+  type UploadWork,
+  type Work,
+} from '../../plans/model/index.ts';
 import { treeContentOf, EntryReport, isSameContent, TransferError } from '../../transfer/index.ts';
 import { taskPlacesOf } from '../../work/index.ts';
 import { warn } from '../context.ts';

@@ -8,20 +8,22 @@ import { whenAborted } from '../../../lib/waiting/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { formatDuration, FuturestoreError, resolveTo } from '../../../protocol/index.ts';
 import type { Future, Preconditions } from '../../../protocol/index.ts';
-import { parseOrderKey } from '../../../protocol/keys/index.ts';
-import type { ParsedOrderKey } from '../../../protocol/keys/index.ts';
+import {
+  parseOrderKey,
+  orderResultKey,
+  ordersOfRunPattern,
+  planResultKey,
+  type ParsedOrderKey,
+} from '../../../protocol/keys/index.ts';
 import {
   attachStream,
   defaultBeginWithinMs,
-  orderResultKey,
-  orderStateOf,
-  ordersOfRunPattern,
-  planResultKey,
-  readPlanResult,
-  recordContentType,
-  writeOrderResult,
-} from '../../plans/index.ts';
-import type { OrderResult, PlanView, Step } from '../../plans/index.ts';
+  type OrderResult,
+  type PlanView,
+  type Step,
+} from '../../plans/model/index.ts';
+import { orderStateOf } from '../../plans/engine/index.ts';
+import { readPlanResult, recordContentType, writeOrderResult } from '../../plans/records/index.ts';
 import { Channel, disconnectedMsMax, StreamEnded } from '../../transfer/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import type { RunAddress } from '../runs/followed-run.ts';

@@ -7,15 +7,10 @@
 import { deleteOperation, resolveOperation } from '../../../client/index.ts';
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
-import {
-  groupKey,
-  nearestName,
-  recordContentType,
-  selectGroup,
-  selectNodes,
-  writeGroup,
-} from '../../plans/index.ts';
-import type { SelectorData, KnownNode } from '../../plans/index.ts';
+import { groupKey } from '../../../protocol/keys/index.ts';
+import { nearestName, type KnownNode } from '../../plans/model/index.ts';
+import { recordContentType, writeGroup } from '../../plans/records/index.ts';
+import { selectGroup, selectNodes, type SelectorData } from '../../plans/language/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { knownNodes } from './known-nodes.ts';

@@ -3,8 +3,8 @@
  * scripts are omitted.
  */
 import { escapeForTerminal } from '../../../lib/text/index.ts';
-import { selectGroup } from '../../plans/index.ts';
-import type { SelectorData, NodeRecord, SelectedNodes } from '../../plans/index.ts';
+import { selectGroup, type SelectorData, type SelectedNodes } from '../../plans/language/index.ts';
+import type { NodeRecord } from '../../plans/model/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';

@@ -2,14 +2,15 @@
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import {
   namedMax,
-  nodeRecordKey,
-  nodesIn,
   oldRelaysProblem,
   ownScheduleText,
   nodeRecordsByName,
   unfitNodesProblem,
-} from '../../plans/index.ts';
-import type { KnownNode, Plan } from '../../plans/index.ts';
+  type KnownNode,
+  type Plan,
+} from '../../plans/model/index.ts';
+import { nodeRecordKey } from '../../../protocol/keys/index.ts';
+import { nodesIn } from '../../plans/records/index.ts';
 import type { StoreClient } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { listAll } from '../reads.ts';

@@ -14,8 +14,9 @@ import {
   ordersOfRunPattern,
   planRunKey,
 } from '../../../protocol/keys/index.ts';
-import { planView, readNodeRecord, readRunFacts, workLeftOf } from '../../plans/index.ts';
-import type { NodeRecord, WorkLeft } from '../../plans/index.ts';
+import { planView, readRunFacts, workLeftOf, type WorkLeft } from '../../plans/engine/index.ts';
+import { readNodeRecord } from '../../plans/records/index.ts';
+import type { NodeRecord } from '../../plans/model/index.ts';
 import { isGone, isLongOffline, nodeState } from '../../waits/index.ts';
 import type {
   ConnectionHint,

@@ -2,18 +2,10 @@
 import { randomBytes } from 'node:crypto';
 import { deleteOperation } from '../../../client/index.ts';
 import { formatDuration, hasErrorCode, resolveTo } from '../../../protocol/index.ts';
-import {
-  isOk,
-  hasOldRelay,
-  orderKey,
-  orderResultKey,
-  orderStateOf,
-  recordContentType,
-  runIdAt,
-  writeOrder,
-  type NodeRecord,
-  type OrderState,
-} from '../../plans/index.ts';
+import { isOk, hasOldRelay, runIdAt, type NodeRecord } from '../../plans/model/index.ts';
+import { orderKey, orderResultKey } from '../../../protocol/keys/index.ts';
+import { orderStateOf, type OrderState } from '../../plans/engine/index.ts';
+import { recordContentType, writeOrder } from '../../plans/records/index.ts';
 import type { StoreClient } from '../context.ts';
 
 /** `declined`: the relay has answered, but its profile does not allow the command. */

@@ -2,7 +2,7 @@
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { connectionKey, nodeRecordKey } from '../../../protocol/keys/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
-import { nodesIn } from '../../plans/index.ts';
+import { nodesIn } from '../../plans/records/index.ts';
 import { clusterTime } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';

@@ -1,13 +1,12 @@
 /** Starts a wait for reruns. It is a run of one `wait_for_reruns` step, so it behaves like that step in any plan. */
 import {
   defaultTimeoutMs,
-  planOfWork,
   reconnectMs,
   rerunWaitPlanName,
-  selectNodes,
-  selectProducers,
   type RerunWaitWork,
-} from '../../plans/index.ts';
+} from '../../plans/model/index.ts';
+import { planOfWork } from '../../plans/engine/index.ts';
+import { selectNodes, selectProducers } from '../../plans/language/index.ts';
 import type { OperationContext } from '../context.ts';
 import { checkPositive, OrchestrationError } from '../errors.ts';
 import { launchRun, type StartedRun } from '../runs/start.ts';

@@ -7,17 +7,20 @@
 import { randomBytes } from 'node:crypto';
 import { deleteOperation, resolveOperation } from '../../../client/index.ts';
 import { hasErrorCode } from '../../../protocol/index.ts';
+import { classesIn, groupsIn, readChosenNodes } from '../../plans/records/index.ts';
 import {
-  classesIn,
   groupKey,
-  groupsIn,
   nodeClassesKey,
   puppetDbAnswerKey,
   puppetDbQueryKey,
-  readChosenNodes,
+} from '../../../protocol/keys/index.ts';
+import {
   selectNodes,
-} from '../../plans/index.ts';
-import type { SelectorData, KnownNode, SelectedNodes, MissingSelectorData } from '../../plans/index.ts';
+  type SelectorData,
+  type SelectedNodes,
+  type MissingSelectorData,
+} from '../../plans/language/index.ts';
+import type { KnownNode } from '../../plans/model/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';

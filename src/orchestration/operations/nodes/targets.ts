@@ -1,5 +1,5 @@
 /** Selects the target nodes of an ad hoc run. */
-import type { KnownNode } from '../../plans/index.ts';
+import type { KnownNode } from '../../plans/model/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { knownNodes } from './known-nodes.ts';

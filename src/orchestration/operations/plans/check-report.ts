@@ -1,6 +1,5 @@
 /** The findings of a check as plain JSON data: what `plan check --json` prints, and what programs get. */
-import { uncheckedText } from '../../plans/index.ts';
-import type { AwaitedKey, PlanSoundness } from '../../plans/index.ts';
+import { uncheckedText, type AwaitedKey, type PlanSoundness } from '../../plans/analysis/index.ts';
 import type { PlanFindings } from './check.ts';
 
 export interface CheckReport {

@@ -2,13 +2,14 @@
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import {
   stepsBlockableByKeptTurns,
-  isBlockedByWindow,
   keysOfPlan,
-  sharedNameOf,
   soundnessOfPlan,
   withExistingValues,
-} from '../../plans/index.ts';
-import type { CatalogValues, KeyReport, Plan, PlanSoundness } from '../../plans/index.ts';
+  type KeyReport,
+  type PlanSoundness,
+} from '../../plans/analysis/index.ts';
+import { isBlockedByWindow } from '../../plans/engine/index.ts';
+import { sharedNameOf, type CatalogValues, type Plan } from '../../plans/model/index.ts';
 import { clusterClock, warn } from '../context.ts';
 import type { OfflineContext, OperationContext } from '../context.ts';
 import { InvalidPlanError } from '../errors.ts';

@@ -5,19 +5,24 @@
  * selectors need (`wanted`), such as groups and PuppetDB answers. These are fetched, and the plan is compiled again.
  */
 import { basename } from 'node:path';
-import { compilePlan, knownTaskOf, nodesWithoutCluster, planProblemText } from '../../plans/index.ts';
-import type {
-  CompiledPlan,
-  SelectorData,
-  KnownNode,
-  ParameterValue,
-  Plan,
-  PlanContext,
-  PlanSources,
-  ScriptWork,
-  TaskDescription,
-  TaskWork,
-} from '../../plans/index.ts';
+import {
+  compilePlan,
+  nodesWithoutCluster,
+  type CompiledPlan,
+  type SelectorData,
+  type PlanContext,
+  type PlanSources,
+} from '../../plans/language/index.ts';
+import { knownTaskOf } from '../../plans/records/index.ts';
+import {
+  planProblemText,
+  type KnownNode,
+  type ParameterValue,
+  type Plan,
+  type ScriptWork,
+  type TaskDescription,
+  type TaskWork,
+} from '../../plans/model/index.ts';
 import { checksumOf } from '../../work/index.ts';
 import type { OfflineContext, OperationContext } from '../context.ts';
 import { compileError } from '../errors.ts';

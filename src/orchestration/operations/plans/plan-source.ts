@@ -1,5 +1,5 @@
 /** Where operations get plans and the files that plans refer to. */
-import type { PlanFile } from '../../plans/index.ts';
+import type { PlanFile } from '../../plans/language/index.ts';
 import { TaskLibrary } from '../../work/index.ts';
 import { OrchestrationError } from '../errors.ts';
 

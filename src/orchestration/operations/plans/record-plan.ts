@@ -1,14 +1,8 @@
 /** Collects what the servers need to compile a plan later: its files, and its tasks as the nodes have them. */
 import { decodeTextFile, escapeForTerminal } from '../../../lib/text/index.ts';
-import { knownTaskOf, noScripts, withDefaults } from '../../plans/index.ts';
-import type {
-  KnownNode,
-  PlanSources,
-  StoredFile,
-  StoredPlan,
-  TaskDescription,
-  PlanHolder,
-} from '../../plans/index.ts';
+import { knownTaskOf } from '../../plans/records/index.ts';
+import { noScripts, withDefaults, type PlanSources, type PlanHolder } from '../../plans/language/index.ts';
+import type { KnownNode, StoredFile, StoredPlan, TaskDescription } from '../../plans/model/index.ts';
 import type { OperationContext } from '../context.ts';
 import { InvalidPlanError } from '../errors.ts';
 import { askAnyNodeAboutTask } from '../work/asked-tasks.ts';

@@ -6,15 +6,18 @@
 import { randomBytes } from 'node:crypto';
 import { hasErrorCode, resolveTo } from '../../../protocol/index.ts';
 import type { Operation } from '../../../protocol/index.ts';
+import { orderKey, orderResultKey } from '../../../protocol/keys/index.ts';
+import { orderStateOf } from '../../plans/engine/index.ts';
+import { recordContentType, writeOrder } from '../../plans/records/index.ts';
 import {
-  orderKey,
-  orderResultKey,
-  orderStateOf,
-  recordContentType,
   runIdAt,
-  writeOrder,
-} from '../../plans/index.ts';
-import type { CatalogValues, KnownNode, OrderResult, Plan, Step, Work } from '../../plans/index.ts';
+  type CatalogValues,
+  type KnownNode,
+  type OrderResult,
+  type Plan,
+  type Step,
+  type Work,
+} from '../../plans/model/index.ts';
 import type { StoreClient } from '../context.ts';
 
 /** More requests would only queue at the Puppet server. */

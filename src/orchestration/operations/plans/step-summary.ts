@@ -1,6 +1,5 @@
 /** A step as users see it before they confirm a run. */
-import { stepText } from '../../plans/index.ts';
-import type { Step } from '../../plans/index.ts';
+import { stepText, type Step } from '../../plans/model/index.ts';
 
 export interface StepSummary {
   readonly name: string;

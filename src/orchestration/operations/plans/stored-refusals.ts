@@ -1,8 +1,15 @@
 /** Judges the text of schedules and published plans as if it were new. The servers run stored text even if it has a hazard. */
 import type { Future } from '../../../protocol/index.ts';
-import { parseScheduleKey, planOfPublication, publicationKey } from '../../../protocol/keys/index.ts';
-import { nodeRecordKey, nodesIn, schedulesPattern, storedSources } from '../../plans/index.ts';
-import type { KnownNode, Publication } from '../../plans/index.ts';
+import {
+  parseScheduleKey,
+  planOfPublication,
+  publicationKey,
+  nodeRecordKey,
+  schedulesPattern,
+} from '../../../protocol/keys/index.ts';
+import { nodesIn } from '../../plans/records/index.ts';
+import { storedSources } from '../../plans/language/index.ts';
+import type { KnownNode, Publication } from '../../plans/model/index.ts';
 import { knownSchedule } from '../../schedules/index.ts';
 import type { OperationContext } from '../context.ts';
 import { compileError, InvalidPlanError, OrchestrationError } from '../errors.ts';

@@ -9,10 +9,11 @@ import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
 import {
   eligibleText,
   nodeNamesText as abbreviatedList,
-  personOf,
   approvalRuleOf,
-} from '../../plans/index.ts';
-import type { ApprovalRule, Step } from '../../plans/index.ts';
+  type ApprovalRule,
+  type Step,
+} from '../../plans/model/index.ts';
+import { personOf } from '../../plans/engine/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { ifAllowed } from '../reads.ts';

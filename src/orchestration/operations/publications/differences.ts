@@ -1,6 +1,6 @@
 /** What publishing a plan again would change. */
-import { defaultsGained, filesAsWritten, jsonText } from '../../plans/index.ts';
-import type { Publication, TaskDescription } from '../../plans/index.ts';
+import { defaultsGained, filesAsWritten } from '../../plans/language/index.ts';
+import { jsonText, type Publication, type TaskDescription } from '../../plans/model/index.ts';
 
 export interface Difference {
   /** `plan NAME`, `task NAME`, `nodes`, `fixed parameters`, `queue`, `defaults`, `publisher` or `signature`. */

@@ -8,20 +8,19 @@ import { basename } from 'node:path';
 import {
   isAdHocName,
   planProblemText,
-  provePlan,
+  type KnownNode,
+  type Parameters,
+  type Publication,
+} from '../../plans/model/index.ts';
+import { provePlan, type PlanProof } from '../../plans/analysis/index.ts';
+import {
   readPlanHeader,
   selectNodes,
-  writePublication,
-} from '../../plans/index.ts';
-import type {
-  SelectorData,
-  KnownNode,
-  Parameters,
-  PlanProof,
-  PlanSources,
-  Publication,
-  MissingSelectorData,
-} from '../../plans/index.ts';
+  type SelectorData,
+  type PlanSources,
+  type MissingSelectorData,
+} from '../../plans/language/index.ts';
+import { writePublication } from '../../plans/records/index.ts';
 import { sensitiveParametersProblem, unavailableFactProblems } from '../../schedules/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';

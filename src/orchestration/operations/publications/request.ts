@@ -13,13 +13,14 @@ import { parsePrincipal } from '../../../protocol/scopes/index.ts';
 import {
   isOpenRequest,
   idempotentRequestPrefix,
-  readRequestAnswer,
-  recordContentType,
   replacedText,
   requestValidMs,
-  writePlanRequest,
-} from '../../plans/index.ts';
-import type { Parameters, PlanRequest, RequestAnswer, RunPreview } from '../../plans/index.ts';
+  type Parameters,
+  type PlanRequest,
+  type RequestAnswer,
+  type RunPreview,
+} from '../../plans/model/index.ts';
+import { readRequestAnswer, recordContentType, writePlanRequest } from '../../plans/records/index.ts';
 import { ownPrincipal, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { checkPositive, InvalidPlanError, OrchestrationError } from '../errors.ts';

@@ -8,10 +8,17 @@
 import { deleteOperation } from '../../../client/index.ts';
 import { dayMs, noBytes } from '../../../lib/values/index.ts';
 import { hasErrorCode, limits } from '../../../protocol/index.ts';
-import { parsePlanKey, planRunKey } from '../../../protocol/keys/index.ts';
+import { parsePlanKey, planRunKey, packagePartKey } from '../../../protocol/keys/index.ts';
 import { planOfRunId } from '../../../protocol/scopes/index.ts';
-import { jsonText, packagePartKey, readPlanRun, readSignedWork } from '../../plans/index.ts';
-import type { PlanProof, PlanSignature, Publication, SignedPlan, SignedText } from '../../plans/index.ts';
+import {
+  jsonText,
+  type PlanSignature,
+  type Publication,
+  type SignedPlan,
+  type SignedText,
+} from '../../plans/model/index.ts';
+import { readPlanRun, readSignedWork } from '../../plans/records/index.ts';
+import type { PlanProof } from '../../plans/analysis/index.ts';
 import { checksumOf, encryptSignedText, signWork } from '../../work/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';

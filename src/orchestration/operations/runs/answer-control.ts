@@ -6,8 +6,9 @@
  */
 import { FuturestoreError, type Future } from '../../../protocol/index.ts';
 import { answerKey, planResultKey, planRunKey, questionKey } from '../../../protocol/keys/index.ts';
-import { answerWrite, readRunFacts, approvalRuleOf } from '../../plans/index.ts';
-import type { Question, RunFacts } from '../../plans/index.ts';
+import { answerWrite, type Question } from '../../plans/records/index.ts';
+import { readRunFacts, type RunFacts } from '../../plans/engine/index.ts';
+import { approvalRuleOf } from '../../plans/model/index.ts';
 import type { OperationContext } from '../context.ts';
 import { NoQuestionError, OrchestrationError } from '../errors.ts';
 import { listAll } from '../reads.ts';

@@ -7,15 +7,16 @@
 import { formatDuration } from '../../../protocol/index.ts';
 import {
   concurrencyOf,
-  failureEffects,
   jsonText,
   approvalRuleOf,
   resultReferenceText,
   stepText,
-  tallyText,
   triggerOf,
-} from '../../plans/index.ts';
-import type { PlanRun, RunFacts, Step } from '../../plans/index.ts';
+  type PlanRun,
+  type Step,
+} from '../../plans/model/index.ts';
+import { failureEffects } from '../../plans/analysis/index.ts';
+import { tallyText, type RunFacts } from '../../plans/engine/index.ts';
 import { conditionsOf, remainingSteps } from './remaining-steps.ts';
 
 interface PreviewedStep {

@@ -5,15 +5,15 @@
  * record for it, and judges each answer. One without a rule has a single key, which the first answer settles.
  */
 import { hasErrorCode } from '../../../protocol/index.ts';
-import { planResultKey, questionKey } from '../../../protocol/keys/index.ts';
+import { planResultKey, questionKey, approvalKey } from '../../../protocol/keys/index.ts';
 import {
   existingAnswerText,
   confirmationWrite,
-  approvalKey,
   hasApprovalRule,
   approvalRuleOf,
-} from '../../plans/index.ts';
-import type { PlanView, RunFacts } from '../../plans/index.ts';
+  type PlanView,
+} from '../../plans/model/index.ts';
+import type { RunFacts } from '../../plans/engine/index.ts';
 import type { OperationContext } from '../context.ts';
 import { NoQuestionError, OrchestrationError } from '../errors.ts';
 import { answerApprovalWithRule, openQuestions } from './answer-control.ts';

@@ -5,15 +5,11 @@ import { isSegment } from '../../../protocol/scopes/index.ts';
 import {
   cleanupsMissedByCancelling,
   factsAtCancellation,
-  orderKey,
-  orderResultKey,
-  planResultKey,
   provisionalResult,
-  recordContentType,
-  writeOrderResult,
-  writePlanResult,
-} from '../../plans/index.ts';
-import type { RunFacts } from '../../plans/index.ts';
+  type RunFacts,
+} from '../../plans/engine/index.ts';
+import { orderKey, orderResultKey, planResultKey } from '../../../protocol/keys/index.ts';
+import { recordContentType, writeOrderResult, writePlanResult } from '../../plans/records/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';

@@ -1,7 +1,8 @@
 /** Reads a run's result as a resume needs it: after a cancellation, with the record of where the run stood. */
 import { hasErrorCode, type Future } from '../../../protocol/index.ts';
-import { awaitsRecord, cancellationRecord, planResultKey, recordDueInMs } from '../../plans/index.ts';
-import type { PlanResult } from '../../plans/index.ts';
+import { awaitsRecord, cancellationRecord, recordDueInMs } from '../../plans/engine/index.ts';
+import { planResultKey } from '../../../protocol/keys/index.ts';
+import type { PlanResult } from '../../plans/model/index.ts';
 import { clusterTime, type OperationContext, type StoreClient } from '../context.ts';
 import { ifAllowed } from '../reads.ts';
 import { FollowedRun, type RunAddress } from './followed-run.ts';

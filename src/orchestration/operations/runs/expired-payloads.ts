@@ -1,6 +1,7 @@
 /** A run's scripts, files and secrets expire in the store, and only the nodes that have had an order keep a copy. */
-import { nodeNamesText, packagePartKey } from '../../plans/index.ts';
-import type { FinishedRun } from '../../plans/index.ts';
+import { nodeNamesText } from '../../plans/model/index.ts';
+import { packagePartKey } from '../../../protocol/keys/index.ts';
+import type { FinishedRun } from '../../plans/engine/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 

@@ -9,7 +9,7 @@ import {
   resultKeyOfRun,
 } from '../../../protocol/keys/index.ts';
 import { keyProblem, planOfRunId } from '../../../protocol/scopes/index.ts';
-import { autoRerunPlanName, isRunId } from '../../plans/index.ts';
+import { autoRerunPlanName, isRunId } from '../../plans/model/index.ts';
 import type { OperationContext, StoreReader } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { planNamesToList } from '../publications/known-publications.ts';

@@ -3,19 +3,15 @@ import { questionKey } from '../../../protocol/keys/index.ts';
 import { keyProblem } from '../../../protocol/scopes/index.ts';
 import {
   autoRerunPlanName,
-  awaitedRunIn,
-  isQueued,
-  placeStepOf,
-  readPlace,
   boltPlanName,
   groupBoltRuns,
   isAdHoc,
-  readPlanResult,
-  readPlanRun,
   runTitle,
   shownCause,
-} from '../../plans/index.ts';
-import type { Plan } from '../../plans/index.ts';
+  type Plan,
+} from '../../plans/model/index.ts';
+import { awaitedRunIn, isQueued, placeStepOf, readPlace } from '../../plans/engine/index.ts';
+import { readPlanResult, readPlanRun } from '../../plans/records/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';

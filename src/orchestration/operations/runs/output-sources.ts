@@ -3,8 +3,8 @@
  * so that output which a node has lost is noticed.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
-import { isLoop, isOk } from '../../plans/index.ts';
-import type { OrderFacts, RunFacts, Step } from '../../plans/index.ts';
+import { isLoop, isOk, type Step } from '../../plans/model/index.ts';
+import type { OrderFacts, RunFacts } from '../../plans/engine/index.ts';
 
 export interface OutputOrigin {
   readonly step: string;

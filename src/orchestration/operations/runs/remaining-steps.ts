@@ -4,13 +4,14 @@ import {
   isLoop,
   listedSteps,
   nodeNamesText,
-  planView,
-  settledTargets,
   stepsNamedBy,
   stepText,
   withLoopNode,
-} from '../../plans/index.ts';
-import type { ListedStep, PlanRun, Step } from '../../plans/index.ts';
+  type ListedStep,
+  type PlanRun,
+  type Step,
+} from '../../plans/model/index.ts';
+import { planView, settledTargets } from '../../plans/engine/index.ts';
 
 /** Undefined if no target is left. A step that never had targets, such as an approval, remains. */
 const withoutTargets = (step: Step, isFinished: (node: string) => boolean): Step | undefined => {

@@ -3,17 +3,10 @@
  */
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import type { Future } from '../../../protocol/index.ts';
-import {
-  hasApprovalRule,
-  isAdHoc,
-  lastStepOf,
-  orderKey,
-  planOfSteps,
-  readPlanResult,
-  readPlanRun,
-  withSelectors,
-} from '../../plans/index.ts';
-import type { Step, WorkLimits } from '../../plans/index.ts';
+import { hasApprovalRule, isAdHoc, withSelectors, type Step } from '../../plans/model/index.ts';
+import { lastStepOf, planOfSteps, type WorkLimits } from '../../plans/engine/index.ts';
+import { orderKey } from '../../../protocol/keys/index.ts';
+import { readPlanResult, readPlanRun } from '../../plans/records/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';

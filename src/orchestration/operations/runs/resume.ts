@@ -6,15 +6,20 @@ import {
   isLoop,
   isSigned,
   needsCaller,
+  unfitNodesProblem,
+  type NodeRecords,
+  type PlanRun,
+  type Step,
+} from '../../plans/model/index.ts';
+import {
   omittedAfterRestore,
-  planRunKey,
-  readResultOfRun,
   resumableRun,
   resumedRun,
   resumeWarnings,
-  unfitNodesProblem,
-} from '../../plans/index.ts';
-import type { FinishedRun, NodeRecords, PlanRun, Step } from '../../plans/index.ts';
+  type FinishedRun,
+} from '../../plans/engine/index.ts';
+import { planRunKey } from '../../../protocol/keys/index.ts';
+import { readResultOfRun } from '../../plans/records/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';

@@ -4,8 +4,8 @@
  */
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { noBytes, shortened } from '../../../lib/values/index.ts';
-import { readPlanResult, readPlanRun } from '../../plans/index.ts';
-import type { PlanRun } from '../../plans/index.ts';
+import { readPlanResult, readPlanRun } from '../../plans/records/index.ts';
+import type { PlanRun } from '../../plans/model/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import type { Answer } from './approve.ts';

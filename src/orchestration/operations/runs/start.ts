@@ -10,16 +10,23 @@ import {
   bypassProblem,
   needsCaller,
   parseStepName,
-  planOfWork,
   runIdAt,
   runTitle,
-  settledTargets,
-  startRunWrite,
-  unknownResultProblem,
   usesCallerKey,
   withSelectors,
-} from '../../plans/index.ts';
-import type { KnownNode, Plan, PlanRun, Step, Work, WorkLimits } from '../../plans/index.ts';
+  type KnownNode,
+  type Plan,
+  type PlanRun,
+  type Step,
+  type Work,
+} from '../../plans/model/index.ts';
+import {
+  planOfWork,
+  settledTargets,
+  unknownResultProblem,
+  type WorkLimits,
+} from '../../plans/engine/index.ts';
+import { startRunWrite } from '../../plans/records/index.ts';
 import { attachStep } from '../attached/attached-work.ts';
 import type { LocalEnd } from '../attached/local-end.ts';
 import { ServedRun } from '../attached/served-run.ts';

@@ -2,8 +2,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { anySignal } from '../../../lib/signals/index.ts';
-import { awaitedRunIn } from '../../plans/index.ts';
-import type { PlanResult, PlanView, RunFacts, StepView } from '../../plans/index.ts';
+import { awaitedRunIn, type RunFacts } from '../../plans/engine/index.ts';
+import type { PlanResult, PlanView, StepView } from '../../plans/model/index.ts';
 import { clusterClock } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';

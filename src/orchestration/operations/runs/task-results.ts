@@ -1,8 +1,13 @@
 /** The results of tasks. A large result, and a result's secret field `_sensitive`, are not in the store but fetched from the node. */
 import { formatDuration, FuturestoreError } from '../../../protocol/index.ts';
 import { OutputReader } from '../../outputs/index.ts';
-import { attemptOrderKey, readTaskJson } from '../../plans/index.ts';
-import type { OrderDataKind, ParameterValue, TargetView } from '../../plans/index.ts';
+import { attemptOrderKey } from '../../plans/engine/index.ts';
+import {
+  readTaskJson,
+  type OrderDataKind,
+  type ParameterValue,
+  type TargetView,
+} from '../../plans/model/index.ts';
 import type { OperationContext } from '../context.ts';
 import type { RunState } from './status.ts';
 

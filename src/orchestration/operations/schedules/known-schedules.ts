@@ -12,13 +12,11 @@ import { isSegment } from '../../../protocol/scopes/index.ts';
 import {
   readScheduleState,
   recordContentType,
-  scheduleKey,
-  schedulesPattern,
-  stateKeyOfSchedule,
   writeSchedule,
   writeScheduleState,
-} from '../../plans/index.ts';
-import type { Schedule } from '../../plans/index.ts';
+} from '../../plans/records/index.ts';
+import { scheduleKey, schedulesPattern, stateKeyOfSchedule } from '../../../protocol/keys/index.ts';
+import type { Schedule } from '../../plans/model/index.ts';
 import { knownSchedule } from '../../schedules/index.ts';
 import type { KnownSchedule } from '../../schedules/index.ts';
 import { clusterTime } from '../context.ts';

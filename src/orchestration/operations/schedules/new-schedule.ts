@@ -1,13 +1,14 @@
 /** Adds a schedule, or runs an existing one immediately. Both operations compile the plan as the servers do. */
-import { compilePlan, listedSteps, planProblemText } from '../../plans/index.ts';
-import type {
-  SelectorData,
-  KnownNode,
-  Plan,
-  Schedule,
-  StoredPlan,
-  TaskDescription,
-} from '../../plans/index.ts';
+import { compilePlan, type SelectorData } from '../../plans/language/index.ts';
+import {
+  listedSteps,
+  planProblemText,
+  type KnownNode,
+  type Plan,
+  type Schedule,
+  type StoredPlan,
+  type TaskDescription,
+} from '../../plans/model/index.ts';
 import {
   calendarProblem,
   parameterProblems,

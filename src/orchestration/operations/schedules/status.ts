@@ -1,9 +1,9 @@
 /** The status of schedules: when each starts next, and how its last run went. */
 import { errorMessage, noBytes } from '../../../lib/values/index.ts';
 import { formatDuration } from '../../../protocol/index.ts';
-import { publicationKey } from '../../../protocol/keys/index.ts';
-import { planResultKey, planRunKey, readPlanResult } from '../../plans/index.ts';
-import type { ScheduledRun, ScheduleState } from '../../plans/index.ts';
+import { publicationKey, planResultKey, planRunKey } from '../../../protocol/keys/index.ts';
+import { readPlanResult } from '../../plans/records/index.ts';
+import type { ScheduledRun, ScheduleState } from '../../plans/model/index.ts';
 import { dueAt, timeText } from '../../schedules/index.ts';
 import type { KnownSchedule } from '../../schedules/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';

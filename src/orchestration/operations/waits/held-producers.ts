@@ -6,8 +6,8 @@
  */
 import { groupBy } from '../../../lib/collections/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
-import { isLoop, concurrencyOf, dependenciesOf, isOutcome, runsAgent } from '../../plans/index.ts';
-import type { PlanView, RunFacts, Step } from '../../plans/index.ts';
+import { isLoop, concurrencyOf, isOutcome, type PlanView, type Step } from '../../plans/model/index.ts';
+import { dependenciesOf, runsAgent, type RunFacts } from '../../plans/engine/index.ts';
 import type { PlanHold, StoredRecord } from '../../waits/index.ts';
 
 /** By waiting node: the nodes whose keys it awaits. */

@@ -1,5 +1,5 @@
 /** Turns compiled catalogs into signed work. Each catalog is encrypted for the targets and stored once, and their orders only refer to it. */
-import type { Work } from '../../plans/index.ts';
+import type { Work } from '../../plans/model/index.ts';
 import type { OperationContext } from '../context.ts';
 import { refuseOldRelays } from '../nodes/known-nodes.ts';
 import type { Targets } from '../nodes/targets.ts';

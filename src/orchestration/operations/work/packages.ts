@@ -1,8 +1,8 @@
 /** Stores data that is too large for an order, for the relays to fetch. */
 import { createHash } from 'node:crypto';
 import { resolveTo } from '../../../protocol/index.ts';
-import { nodeNamesText, packagePartKey } from '../../plans/index.ts';
-import type { StoredPackage } from '../../plans/index.ts';
+import { nodeNamesText, type StoredPackage } from '../../plans/model/index.ts';
+import { packagePartKey } from '../../../protocol/keys/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import type { Targets } from '../nodes/targets.ts';

@@ -1,5 +1,5 @@
 /** The files and secrets of a script or a task, before they are encrypted for its targets. */
-import type { Sent } from '../../plans/index.ts';
+import type { Sent } from '../../plans/model/index.ts';
 
 /** What goes to the nodes with a script or a task. */
 export interface Payload {

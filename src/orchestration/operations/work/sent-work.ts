@@ -1,7 +1,16 @@
 /** Turns local scripts and tasks into work for nodes. Their files are stored once, encrypted for the target nodes. */
 import { amountOfBytes } from '../../../lib/text/index.ts';
-import { jsonText, parseStepName, sentBytesMax, sentModesName } from '../../plans/index.ts';
-import type { Plan, ScriptWork, Sent, Step, TaskWork } from '../../plans/index.ts';
+import {
+  jsonText,
+  parseStepName,
+  sentModesName,
+  type Plan,
+  type ScriptWork,
+  type Sent,
+  type Step,
+  type TaskWork,
+} from '../../plans/model/index.ts';
+import { sentBytesMax } from '../../plans/records/index.ts';
 import { checksumOf } from '../../work/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';

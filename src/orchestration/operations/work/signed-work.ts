@@ -1,7 +1,15 @@
 /** Signs work that brings new code. Nodes refuse such work without an operator's signature. */
 import { randomBytes } from 'node:crypto';
-import { canonicalWorkJson, runIdAt, signatureIdWith } from '../../plans/index.ts';
-import type { PackageFacts, ProgramWork, SignedText, SignedWork, Work } from '../../plans/index.ts';
+import { canonicalWorkJson } from '../../plans/records/index.ts';
+import {
+  runIdAt,
+  signatureIdWith,
+  type PackageFacts,
+  type ProgramWork,
+  type SignedText,
+  type SignedWork,
+  type Work,
+} from '../../plans/model/index.ts';
 import { signWork } from '../../work/index.ts';
 
 /** How long a signature is valid. A day allows for nodes that are offline or waiting for a turn. */

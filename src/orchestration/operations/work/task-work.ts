@@ -1,6 +1,15 @@
 /** Turns a request to run a Puppet task into the work of an order. A payload is the files and secrets that are sent with it. */
-import { knownTaskOf, taskValues, taskWorkOf, valueOfText, withSecrets } from '../../plans/index.ts';
-import type { KnownTask, ParameterValue, TaskFacts, TaskParameter, TaskWork } from '../../plans/index.ts';
+import {
+  knownTaskOf,
+  taskValues,
+  taskWorkOf,
+  valueOfText,
+  withSecrets,
+  type KnownTask,
+  type TaskFacts,
+  type TaskParameter,
+} from '../../plans/records/index.ts';
+import type { ParameterValue, TaskWork } from '../../plans/model/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';

@@ -9,32 +9,40 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { noBytes } from '../../../lib/values/index.ts';
 import { FuturestoreError, resolveTo, type Future, type Operation } from '../../../protocol/index.ts';
-import { publicationKey, requestKey, type ParsedRequestKey } from '../../../protocol/keys/index.ts';
-import { decodeAuthor, planOfRunId } from '../../../protocol/scopes/index.ts';
 import {
-  approvalRuleOf,
-  awaitsRecord,
-  cancellationRecord,
-  ciActorOf,
+  publicationKey,
+  requestKey,
   groupKey,
   nodeClassesKey,
   nodeRecordKey,
   ordersOfRunPattern,
   planResultKey,
   planRunKey,
-  provisionalResult,
-  readPublication,
-  readRunFacts,
-  recordContentType,
-  recordDueInMs,
-  replacedText,
   resultKeyOfRun,
-  resumableRun,
+  type ParsedRequestKey,
+} from '../../../protocol/keys/index.ts';
+import { decodeAuthor, planOfRunId } from '../../../protocol/scopes/index.ts';
+import {
+  approvalRuleOf,
+  ciActorOf,
+  replacedText,
   runIdAt,
   runPreview,
-  writePlanResult,
-} from '../../plans/index.ts';
-import type { CiActor, PlanRequest, PlanRun, RequestAnswer, RunRequest } from '../../plans/index.ts';
+  type CiActor,
+  type PlanRequest,
+  type PlanRun,
+  type RequestAnswer,
+  type RunRequest,
+} from '../../plans/model/index.ts';
+import {
+  awaitsRecord,
+  cancellationRecord,
+  provisionalResult,
+  readRunFacts,
+  recordDueInMs,
+  resumableRun,
+} from '../../plans/engine/index.ts';
+import { readPublication, recordContentType, writePlanResult } from '../../plans/records/index.ts';
 import { refused, type Refused, type RunSource } from '../../schedules/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { isSettled } from '../runs/run-index.ts';

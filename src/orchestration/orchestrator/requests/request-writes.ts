@@ -15,7 +15,8 @@ import {
   refusedContentType,
   type ParsedRequestKey,
 } from '../../../protocol/keys/index.ts';
-import { isOpenRequest, readPlanRequest, writeRequestAnswer } from '../../plans/index.ts';
+import { isOpenRequest } from '../../plans/model/index.ts';
+import { readPlanRequest, writeRequestAnswer } from '../../plans/records/index.ts';
 import { refused } from '../../schedules/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';

@@ -11,12 +11,8 @@ import { noBytes } from '../../../lib/values/index.ts';
 import type { Change } from '../../../protocol/index.ts';
 import { acceptedContentType, parseRequestKey, requestsPattern } from '../../../protocol/keys/index.ts';
 import { deleteIfUnchanged } from '../../../protocol/waiting/index.ts';
-import {
-  isOpenRequest,
-  idempotentRequestPrefix,
-  readPlanRequest,
-  requestValidMs,
-} from '../../plans/index.ts';
+import { isOpenRequest, idempotentRequestPrefix, requestValidMs } from '../../plans/model/index.ts';
+import { readPlanRequest } from '../../plans/records/index.ts';
 import { refused } from '../../schedules/index.ts';
 import { inBatches } from '../runtime/batches.ts';
 import { Signal, sleep } from '../runtime/coroutines.ts';

@@ -1,7 +1,7 @@
 /** Runs in place of the reruns job while reruns are off, and fails the plan steps that would wait for them until their timeout. */
 import type { Change, Future } from '../../../protocol/index.ts';
 import { parsePlanKey, planResultKey, planRunKey, questionKey } from '../../../protocol/keys/index.ts';
-import { readRerunWait, rerunWaitWrite } from '../../plans/index.ts';
+import { readRerunWait, rerunWaitWrite } from '../../plans/engine/index.ts';
 import { sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import { futureAfter, type Job, type JobContext } from '../runtime/job.ts';

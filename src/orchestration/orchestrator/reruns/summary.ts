@@ -1,7 +1,7 @@
 /** The state of reruns in a few figures, for the server's metrics. */
 import { orderKey, planRunKey, rerunFenceKey } from '../../../protocol/keys/index.ts';
 import type { Scope } from '../../../protocol/scopes/index.ts';
-import { autoRerunPlanName } from '../../plans/index.ts';
+import { autoRerunPlanName } from '../../plans/model/index.ts';
 import type { RerunDecision, RerunSite } from '../../reruns/index.ts';
 
 export interface RerunSummary extends Pick<RerunDecision, 'counts' | 'oldestOutdatedSinceMs'> {

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { FuturestoreError, type Future } from '../../../protocol/index.ts';
-import { parsePlanKey } from '../../../protocol/keys/index.ts';
+import { parsePlanKey, type ParsedPlanOrOrderKey } from '../../../protocol/keys/index.ts';
 import { principalOf } from '../../../protocol/scopes/index.ts';
 import {
   awaitsRecord,
@@ -16,19 +16,16 @@ import {
   failedResult,
   isRolling,
   isUnmodifiedSinceFinish,
-  resultSizeProblem,
   RunRecords,
   workLeftOf,
   withoutUnusedOutput,
-} from '../../plans/index.ts';
-import type {
-  Decision,
-  EligibilityContext,
-  PlanResult,
-  RunFacts,
-  ParsedPlanOrOrderKey,
-  WorkLeft,
-} from '../../plans/index.ts';
+  type Decision,
+  type EligibilityContext,
+  type RunFacts,
+  type WorkLeft,
+} from '../../plans/engine/index.ts';
+import { resultSizeProblem } from '../../plans/records/index.ts';
+import type { PlanResult } from '../../plans/model/index.ts';
 import type { TurnQueues } from '../../waits/index.ts';
 import { targetCountOf } from '../run-limits.ts';
 import { Signal } from '../runtime/coroutines.ts';

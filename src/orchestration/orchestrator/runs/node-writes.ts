@@ -1,6 +1,5 @@
 import type { Operation } from '../../../protocol/index.ts';
-import { nodeOfKey } from '../../../protocol/keys/index.ts';
-import { nodeRecordKey } from '../../plans/index.ts';
+import { nodeOfKey, nodeRecordKey } from '../../../protocol/keys/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { StoreClient } from '../runtime/store-client.ts';
 

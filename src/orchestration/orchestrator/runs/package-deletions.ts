@@ -4,8 +4,10 @@
  * A package is stored apart from its run, under its digest, and split into numbered parts with one key each.
  */
 import { limits, type Operation } from '../../../protocol/index.ts';
-import { isSigned, orderKey, packagePartKey, readSignedWork, readStoredPackage } from '../../plans/index.ts';
-import type { Plan, RunFacts, StoredPackage } from '../../plans/index.ts';
+import { isSigned, type Plan, type StoredPackage } from '../../plans/model/index.ts';
+import { orderKey, packagePartKey } from '../../../protocol/keys/index.ts';
+import { readSignedWork, readStoredPackage } from '../../plans/records/index.ts';
+import type { RunFacts } from '../../plans/engine/index.ts';
 
 /** The packages of the plan's encrypted catalogs. Each is named inside the signed text of an `apply` step. Unreadable ones are skipped. */
 const catalogPackagesOf = ({ steps }: Plan): readonly StoredPackage[] =>

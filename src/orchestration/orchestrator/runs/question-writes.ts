@@ -4,23 +4,19 @@
  * A step can have an approval rule, which says who must approve. Each answer to such a step is judged once, and added to the question.
  */
 import { questionKey } from '../../../protocol/keys/index.ts';
+import { questionWrite, type StoredQuestion } from '../../plans/records/index.ts';
+import { approvalRuleOf, type Step } from '../../plans/model/index.ts';
 import {
-  questionWrite,
-  approvalRuleOf,
   placeStepOf,
   placeWrite,
   rerunWaitWrite,
   withNextAnswer,
-} from '../../plans/index.ts';
-import type {
-  Decision,
-  EligibilityContext,
-  QueuePlace,
-  RunFacts,
-  RunRecords,
-  Step,
-  StoredQuestion,
-} from '../../plans/index.ts';
+  type Decision,
+  type EligibilityContext,
+  type QueuePlace,
+  type RunFacts,
+  type RunRecords,
+} from '../../plans/engine/index.ts';
 import type { RunWrite } from './run-writes.ts';
 
 interface RunAwaitingApproval {

@@ -3,13 +3,9 @@
  *
  * A run is deleted in two stages: first its orders with their results, and later its own records (plan, result and approvals).
  */
-import {
-  autoRerunPlanName,
-  boltPlanName,
-  orchestratorName,
-  ordersKeptMs,
-  parsePlanOrOrderKey,
-} from '../../plans/index.ts';
+import { autoRerunPlanName, boltPlanName, ordersKeptMs } from '../../plans/model/index.ts';
+import { orchestratorName } from '../../../protocol/events/index.ts';
+import { parsePlanOrOrderKey } from '../../../protocol/keys/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { isSettled, type IndexedRun } from './run-index.ts';
 import type { RunLimits } from '../run-limits.ts';

@@ -9,7 +9,7 @@
  */
 import type { Future } from '../../../protocol/index.ts';
 import { deleteIfUnchanged } from '../../../protocol/waiting/index.ts';
-import { ordersOfRunPattern, parsePlanOrOrderKey } from '../../plans/index.ts';
+import { ordersOfRunPattern, parsePlanOrOrderKey } from '../../../protocol/keys/index.ts';
 import { undeletableRefusal } from '../run-limits.ts';
 import { inBatches } from '../runtime/batches.ts';
 import { Signal, sleep } from '../runtime/coroutines.ts';

@@ -6,11 +6,13 @@ import { ordersOfRunPattern, parsePlanKey, resultKeyOfRun } from '../../../proto
 import {
   failedResult,
   HalfWayMarks,
-  orchestratorName,
   overtakenNodes,
   readRunFacts,
-} from '../../plans/index.ts';
-import type { LeftHalfWay, RunFacts, RunRecords } from '../../plans/index.ts';
+  type RunFacts,
+  type RunRecords,
+} from '../../plans/engine/index.ts';
+import { orchestratorName } from '../../../protocol/events/index.ts';
+import type { LeftHalfWay } from '../../plans/model/index.ts';
 import { Signal } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { StoreClient } from '../runtime/store-client.ts';

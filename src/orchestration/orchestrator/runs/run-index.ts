@@ -5,16 +5,14 @@
  * `nodes/`, and only their total size and age are kept.
  */
 import { withoutValue } from '../../../protocol/index.ts';
-import { ordersOfNodePattern, runRecordsPattern } from '../../../protocol/keys/index.ts';
 import {
-  awaitsRecord,
-  cancellationIn,
-  expandedText,
-  isResultOfLostNode,
-  RunRecords,
+  ordersOfNodePattern,
+  runRecordsPattern,
   parsePlanOrOrderKey,
   type ParsedPlanOrOrderKey,
-} from '../../plans/index.ts';
+} from '../../../protocol/keys/index.ts';
+import { awaitsRecord, cancellationIn, isResultOfLostNode, RunRecords } from '../../plans/engine/index.ts';
+import { expandedText } from '../../plans/records/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { StoreClient } from '../runtime/store-client.ts';

@@ -7,14 +7,14 @@
  */
 import assert from 'node:assert/strict';
 import type { Change, Future } from '../../../protocol/index.ts';
-import { runRecordsPattern } from '../../../protocol/keys/index.ts';
-import { parseTurnKey, turnPatterns } from '../../../protocol/waiting/index.ts';
 import {
+  runRecordsPattern,
   ordersOfRunPattern,
   planRunKey,
   parsePlanOrOrderKey,
   type ParsedPlanOrOrderKey,
-} from '../../plans/index.ts';
+} from '../../../protocol/keys/index.ts';
+import { parseTurnKey, turnPatterns } from '../../../protocol/waiting/index.ts';
 import type { TurnQueues } from '../../waits/index.ts';
 import { Signal } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';

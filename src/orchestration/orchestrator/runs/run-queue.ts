@@ -44,8 +44,12 @@ import {
   stoppedForNewerRun,
   stoppedResult,
   takingFirst,
-} from '../../plans/index.ts';
-import type { Decision, LeftHalfWay, QueuePlace, RunFacts, RunRecords } from '../../plans/index.ts';
+  type Decision,
+  type QueuePlace,
+  type RunFacts,
+  type RunRecords,
+} from '../../plans/engine/index.ts';
+import type { LeftHalfWay } from '../../plans/model/index.ts';
 import type { TurnQueues } from '../../waits/index.ts';
 import type { Coroutine, Driver } from '../runtime/driver.ts';
 import type { NewerWork, RunHistory } from './run-history.ts';

@@ -7,13 +7,9 @@
  * `notice` announces an approval. Writes have the permissions of the user who started the run, so any of them can be refused.
  */
 import type { Future, Operation, WriteResult } from '../../../protocol/index.ts';
-import {
-  failedResult,
-  orchestratorName,
-  resultKeyOfRun,
-  parsePlanOrOrderKey,
-  type RunRecords,
-} from '../../plans/index.ts';
+import { failedResult, type RunRecords } from '../../plans/engine/index.ts';
+import { orchestratorName } from '../../../protocol/events/index.ts';
+import { resultKeyOfRun, parsePlanOrOrderKey } from '../../../protocol/keys/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import { actorOf } from '../runtime/rights.ts';

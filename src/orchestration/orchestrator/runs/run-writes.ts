@@ -16,14 +16,14 @@ import {
 } from '../../../protocol/index.ts';
 import {
   orderContentType,
-  orderResultKey,
   recordContentType,
-  resultKeyOfRun,
   writeOrder,
   writeOrderResult,
   writePlanResult,
-} from '../../plans/index.ts';
-import type { Decision, NewOrder, Order, Plan, PlanResult, RunFacts, RunRecords } from '../../plans/index.ts';
+} from '../../plans/records/index.ts';
+import { orderResultKey, resultKeyOfRun } from '../../../protocol/keys/index.ts';
+import type { Decision, NewOrder, RunFacts, RunRecords } from '../../plans/engine/index.ts';
+import type { Order, Plan, PlanResult } from '../../plans/model/index.ts';
 import { inBatches } from '../runtime/batches.ts';
 import { actorOf, type Actor } from '../runtime/rights.ts';
 import { isSettled } from './run-index.ts';

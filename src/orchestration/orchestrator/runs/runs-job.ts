@@ -9,15 +9,15 @@
  * The job also follows turns: permits that only a few nodes can hold at once. A step's targets wait in the turn's queue.
  */
 import type { Change } from '../../../protocol/index.ts';
-import { approvalsPattern } from '../../../protocol/keys/index.ts';
-import { parseTurnKey, turnPatterns } from '../../../protocol/waiting/index.ts';
 import {
+  approvalsPattern,
   orderKey,
   orderResultKey,
   planRunsPattern,
   resultKeyOfRun,
   parsePlanOrOrderKey,
-} from '../../plans/index.ts';
+} from '../../../protocol/keys/index.ts';
+import { parseTurnKey, turnPatterns } from '../../../protocol/waiting/index.ts';
 import { connectionsPattern, offlineNodes, TurnQueues } from '../../waits/index.ts';
 import { limitRefusal } from '../run-limits.ts';
 import { nextTick, sleep, suspend } from '../runtime/coroutines.ts';

@@ -13,7 +13,8 @@ import {
   assignGrantToPlan,
   type PlanTurnRequest,
 } from '../../../protocol/waiting/index.ts';
-import type { TurnStart, Plan, StepTurn, TurnMove } from '../../plans/index.ts';
+import type { TurnStart, TurnMove } from '../../plans/engine/index.ts';
+import type { Plan, StepTurn } from '../../plans/model/index.ts';
 import { hasTurn } from '../../waits/index.ts';
 
 interface RunIdentity {

@@ -4,7 +4,9 @@
  * A future records its writer in two ways: `producer` is just 'realm:name', and `author` is JSON that also has the token claims or
  * certificate extensions on which policies can depend. A stored future can lack the author.
  */
-import { isLoop, orderKey, type RunFacts, type Step } from '../../plans/index.ts';
+import { isLoop, type Step } from '../../plans/model/index.ts';
+import { orderKey, rerunNodeKey } from '../../../protocol/keys/index.ts';
+import type { RunFacts } from '../../plans/engine/index.ts';
 import { denied, writeRefusal, type Failure, type Future, type Operation } from '../../../protocol/index.ts';
 import {
   decodeAuthor,
@@ -20,7 +22,6 @@ import {
   type Principal,
   type Scope,
 } from '../../../protocol/scopes/index.ts';
-import { rerunNodeKey } from '../../../protocol/keys/index.ts';
 import { turnAtWorkKey, turnGrantedKey, turnKey, turnPlanKey } from '../../../protocol/waiting/index.ts';
 
 /** The identity whose permissions a write has: an author's JSON, or a node's plain 'realm:name'. */

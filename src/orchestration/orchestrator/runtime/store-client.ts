@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { expectAnswer, limits } from '../../../protocol/index.ts';
 import type { AnswerBody, AnswerOfKind, Future, Operation, Position } from '../../../protocol/index.ts';
 import type { Credential, Policies, Principal } from '../../../protocol/scopes/index.ts';
-import { orchestratorName } from '../../plans/index.ts';
+import { orchestratorName } from '../../../protocol/events/index.ts';
 import type { ServerEvent, ServerRequestBody } from '../server-port.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import { nextTick, retry, RetryAfter } from './coroutines.ts';

@@ -7,14 +7,9 @@
 import { noBytes } from '../../../lib/values/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { parsePlanKey, planRunKey, resultKeyOfRun } from '../../../protocol/keys/index.ts';
-import {
-  isUnmodifiedSinceFinish,
-  readPlanResult,
-  readPlanRun,
-  readResultOfRun,
-  resumedRun,
-} from '../../plans/index.ts';
-import type { PlanRun, ScheduledRun } from '../../plans/index.ts';
+import { isUnmodifiedSinceFinish, resumedRun } from '../../plans/engine/index.ts';
+import { readPlanResult, readPlanRun, readResultOfRun } from '../../plans/records/index.ts';
+import type { PlanRun, ScheduledRun } from '../../plans/model/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { StoreClient } from '../runtime/store-client.ts';
 

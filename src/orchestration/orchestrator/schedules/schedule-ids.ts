@@ -1,8 +1,8 @@
 /** How a schedule marks its runs, and its requests to start a published plan. */
 import { createHash } from 'node:crypto';
 import { noBytes } from '../../../lib/values/index.ts';
-import { parseScheduleKey } from '../../../protocol/keys/index.ts';
-import { readScheduleState, schedulesPattern, stateKeyOfSchedule } from '../../plans/index.ts';
+import { parseScheduleKey, schedulesPattern, stateKeyOfSchedule } from '../../../protocol/keys/index.ts';
+import { readScheduleState } from '../../plans/records/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { StoreClient } from '../runtime/store-client.ts';
 

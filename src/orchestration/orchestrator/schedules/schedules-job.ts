@@ -13,14 +13,9 @@ import {
   type Future,
   type Operation,
 } from '../../../protocol/index.ts';
-import { parseScheduleKey } from '../../../protocol/keys/index.ts';
-import {
-  recordContentType,
-  schedulesPattern,
-  stateKeyOfSchedule,
-  writeScheduleState,
-  type ScheduleState,
-} from '../../plans/index.ts';
+import { parseScheduleKey, schedulesPattern, stateKeyOfSchedule } from '../../../protocol/keys/index.ts';
+import { recordContentType, writeScheduleState } from '../../plans/records/index.ts';
+import type { ScheduleState } from '../../plans/model/index.ts';
 import { dueAt, readKnownSchedule, type KnownSchedule } from '../../schedules/index.ts';
 import { Signal, sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';

@@ -2,7 +2,9 @@
  * Asks nodes for their current task definitions. A schedule stores the tasks as they were when it was added, and a module update
  * changes them.
  */
-import { readTaskAnswer, taskQuestionKey, type Plan, type TaskDescription } from '../../plans/index.ts';
+import { readTaskAnswer } from '../../plans/records/index.ts';
+import { taskQuestionKey } from '../../../protocol/keys/index.ts';
+import type { Plan, TaskDescription } from '../../plans/model/index.ts';
 import { sleep } from '../runtime/coroutines.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { Actor } from '../runtime/rights.ts';

@@ -4,18 +4,9 @@
  * Compiling gives one of three results: a `run`, a `refusal`, or the data that node selectors still need (`wanted`).
  */
 import type { Operation } from '../../../protocol/index.ts';
-import {
-  classesIn,
-  groupKey,
-  groupsIn,
-  nodeClassesKey,
-  nodeRecordKey,
-  nodesIn,
-  startRunWrite,
-  withCiActor,
-  type CiActor,
-  type PlanRun,
-} from '../../plans/index.ts';
+import { classesIn, groupsIn, nodesIn, startRunWrite } from '../../plans/records/index.ts';
+import { groupKey, nodeClassesKey, nodeRecordKey } from '../../../protocol/keys/index.ts';
+import { withCiActor, type CiActor, type PlanRun } from '../../plans/model/index.ts';
 import { buildRun, refused } from '../../schedules/index.ts';
 import type { BuiltRun, Inventory, Refused, RunSource } from '../../schedules/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';

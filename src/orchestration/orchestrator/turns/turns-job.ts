@@ -21,7 +21,7 @@ import {
   turnPlanKey,
   turnsGrantedPattern,
 } from '../../../protocol/waiting/index.ts';
-import { orchestratorName } from '../../plans/index.ts';
+import { orchestratorName } from '../../../protocol/events/index.ts';
 import {
   hasTurn,
   holdersAndWaiters,

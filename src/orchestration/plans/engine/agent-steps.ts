@@ -1,6 +1,5 @@
 /** The nodes on which a run has yet to run the Puppet agent. An automatic rerun there would apply new code ahead of the plan. */
-import { isOk, type Outcome } from '../orders/order.ts';
-import type { PlanResult, PlanRun, Step } from '../plan.ts';
+import { isOk, type Outcome, type PlanResult, type PlanRun, type Step } from '../model/index.ts';
 import type { RunFacts } from './facts.ts';
 import { runStateOf } from './run-state.ts';
 

@@ -2,11 +2,9 @@
  * Cleanups are the steps with `always`. If one is unfinished at the plan's timeout, or when the queue stops a run that has done some work,
  * the run does not end at once: all other steps are stopped, and the cleanups then get some more time.
  */
-import { parseStepName } from '../loops.ts';
-import type { Step } from '../plan.ts';
+import { parseStepName, isLimited, type Step } from '../model/index.ts';
 import type { StateFacts, Stop } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
-import { isLimited } from './rules.ts';
 import type { ResolvedNeed, RunState, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
 import { TargetStates, type TargetState } from './target-state.ts';

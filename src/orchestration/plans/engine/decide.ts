@@ -8,13 +8,20 @@
  * in the step's concurrency limit.
  * - A rolling step takes its targets (members) down a few at a time. It sends extra orders (probes) to check that the others are healthy.
  */
-import { interruptsRelay, withdrawnResult, type Order, type OrderResult } from '../orders/order.ts';
-import type { LeftHalfWay, PlanResult, Step } from '../plan.ts';
+import {
+  interruptsRelay,
+  withdrawnResult,
+  reconnectMs,
+  type Order,
+  type OrderResult,
+  type LeftHalfWay,
+  type PlanResult,
+  type Step,
+} from '../model/index.ts';
 import { cleanupTimeMs, unfinishedCleanups, wasStoppedFor } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { stateWithHalfWayFirst } from './half-way-first.ts';
 import { assertMayStart } from './invariants.ts';
-import { reconnectMs } from '../runs/default-limits.ts';
 import { queuedOrderDeadlines, resultGraceMs, withTimeInQueue } from './node-queues.ts';
 import type { QueuedOrderDeadline } from './node-queues.ts';
 import { OrderBuilder, purposeOf, type NewOrder } from './order-builder.ts';

@@ -2,9 +2,8 @@
  * What the store holds about one plan run. The run's status and next orders are derived from these facts, which are unrelated to Puppet's.
  */
 import type { TurnQueues } from '../../waits/index.ts';
-import type { Question } from '../approvals/questions.ts';
-import type { Order } from '../orders/order.ts';
-import type { LeftHalfWay, PlanResult, PlanRun } from '../plan.ts';
+import type { Question } from '../records/index.ts';
+import type { Order, LeftHalfWay, PlanResult, PlanRun } from '../model/index.ts';
 import type { OrderState } from './order-state.ts';
 import type { RerunWait } from './rerun-wait-record.ts';
 

@@ -6,8 +6,7 @@
  *
  * A node that has begun keeps its false answers too. Otherwise it could mix old and new values, and do both of two alternative steps.
  */
-import { isOk, type Outcome } from '../orders/order.ts';
-import type { Step, StepResult } from '../plan.ts';
+import { isOk, type Outcome, type Step, type StepResult } from '../model/index.ts';
 import type { StepState } from './step-state.ts';
 import { failedComparison, omittedValueProblem, unknownResult } from './step-values.ts';
 import type { TargetState } from './target-state.ts';

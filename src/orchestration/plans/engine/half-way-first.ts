@@ -9,8 +9,7 @@
  * If that leaves the run nothing to do, it is *blocked*, and the queue stops it. That happens if a canary comes first, if a comparison does
  * not select the node, or if the step lists its nodes in an order.
  */
-import { isLoop } from '../loops.ts';
-import type { LeftHalfWay, PlanRun, Step } from '../plan.ts';
+import { isLoop, type LeftHalfWay, type PlanRun, type Step } from '../model/index.ts';
 import type { Hold, QueuePlace, RunFacts } from './facts.ts';
 import { isEnding, targetSetOf } from './queue.ts';
 import { rolloutsOf } from './rollouts.ts';

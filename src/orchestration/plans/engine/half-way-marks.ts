@@ -9,8 +9,14 @@
  * other plans, only loops obey and clear a mark: a limited step may be a report, which would not put the node back in service.
  */
 import { parseOrderKey } from '../../../protocol/keys/index.ts';
-import { isLoop, stepsByName } from '../loops.ts';
-import type { LeftHalfWay, PlanResult, PlanRun, Step } from '../plan.ts';
+import {
+  isLoop,
+  stepsByName,
+  type LeftHalfWay,
+  type PlanResult,
+  type PlanRun,
+  type Step,
+} from '../model/index.ts';
 import type { RunFacts } from './facts.ts';
 import { takingSteps } from './half-way-first.ts';
 import { rolledSteps, type RolledStep } from './half-way.ts';

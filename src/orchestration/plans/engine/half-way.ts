@@ -5,8 +5,15 @@
  * This follows from a run and its result alone. A resumed run inherits such nodes. They go first in any loop that selects them, and the run
  * fails if none does (`passed-over.ts`).
  */
-import { isLoop, withIterations } from '../loops.ts';
-import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import {
+  isLoop,
+  withIterations,
+  type PlanResult,
+  type PlanRun,
+  type Resumes,
+  type Step,
+  type StepResult,
+} from '../model/index.ts';
 import { rolloutsOf } from './rollouts.ts';
 import { canTakeOver, impliedAnswer, isRecoveryStep } from './rules.ts';
 

@@ -1,7 +1,8 @@
 /** Checks each decision against the engine's rules, by its result. A broken rule fails the run before a node gets the order. */
 import assert from 'node:assert/strict';
 import type { RunFacts } from './facts.ts';
-import { advancesPerTarget, concurrencyOf } from './rules.ts';
+import { advancesPerTarget } from './rules.ts';
+import { concurrencyOf } from '../model/index.ts';
 import type { StepState } from './step-state.ts';
 import { isActive } from './target-state.ts';
 

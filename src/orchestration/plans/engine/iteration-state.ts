@@ -1,5 +1,5 @@
-/** The state of one node's pass through a loop's sub-plan (`../loops.ts`): that of its steps, and their sum as a target of the loop. */
-import { parseStepName } from '../loops.ts';
+/** The state of one node's pass through a loop's sub-plan (`model/loops.ts`): that of its steps, and their sum as a target of the loop. */
+import { parseStepName } from '../model/index.ts';
 import { wasStoppedFor } from './cleanups.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
 import { wasNeverBegun } from './order-state.ts';

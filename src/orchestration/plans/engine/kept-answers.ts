@@ -6,9 +6,16 @@
  * fails, and a cleanup starts the service again. `upgrade` is due, so `stop` must get the same answer, although the version is new by now.
  * If nothing is due, the node is compared again in all steps: a leader that has switched over must not do so again.
  */
-import { isResultOfLoop } from '../loops.ts';
-import type { Comparison, PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
-import { workedTargets } from './recompare.ts';
+import {
+  isResultOfLoop,
+  workedTargets,
+  type Comparison,
+  type PlanResult,
+  type PlanRun,
+  type Resumes,
+  type Step,
+  type StepResult,
+} from '../model/index.ts';
 import { impliedAnswer } from './rules.ts';
 
 type NodesByStep = Resumes['done'];

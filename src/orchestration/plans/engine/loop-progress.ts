@@ -1,5 +1,5 @@
 /**
- * The state of a loop (`../loops.ts`). Each target's state sums up its iteration, and the usual limits decide which node starts next.
+ * The state of a loop (`model/loops.ts`). Each target's state sums up its iteration, and the usual limits decide which node starts next.
  *
  * A node has *entered* the loop if its iteration has an order. It then keeps its concurrency slot until all its steps have ended, even after
  * the window has closed, because it may be out of service. Any other node must be admitted, in order. Only orders count, so that every
@@ -11,7 +11,8 @@ import type { StateFacts } from './facts.ts';
 import { passedOverNodes, type PassedOver } from './passed-over.ts';
 import { iterationState, idleSteps, type IterationState, type StatesOf } from './iteration-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
-import { admissionOf, concurrencyOf } from './rules.ts';
+import { admissionOf } from './rules.ts';
+import { concurrencyOf } from '../model/index.ts';
 import type { LoopProgress, StepState } from './step-state.ts';
 import { summarizeStep } from './step-summary.ts';
 import { countsAsFailed, TargetStates, type TargetState } from './target-state.ts';

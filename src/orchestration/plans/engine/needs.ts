@@ -6,7 +6,7 @@
  * outcome in the earlier one. For example, A runs on web1 and web2, B on web1, and C on db1. Then B waits only for A on web1, so C has to
  * keep its own need for A in order to wait for web2.
  */
-import type { Step } from '../plan.ts';
+import type { Step } from '../model/index.ts';
 import { advancesPerTarget, needsOf, toleratesFailures, type Need } from './rules.ts';
 
 /** Whether an earlier step must have succeeded (`ok`), or merely have finished (`ended`). */

@@ -6,16 +6,15 @@
  *     v1 asks, v2 has deployed    v1 would put the old version back
  */
 import { parseOrderKey } from '../../../protocol/keys/index.ts';
-import { isLoop } from '../loops.ts';
-import type { PlanResult, PlanRun, Step } from '../plan.ts';
-import { cancellationRecord } from '../runs/cancellation.ts';
+import { isLoop, isLimited, type PlanResult, type PlanRun, type Step } from '../model/index.ts';
+import { cancellationRecord } from './cancellation.ts';
 import type { RunFacts } from './facts.ts';
 import { inheritedDone, resultsByName, rolledSteps } from './half-way.ts';
 import { mayBegin } from './order-state.ts';
 import { ownStepsOf } from './queue.ts';
 import { cancelledResult } from './result.ts';
 import { stepOfOrder } from './rollouts.ts';
-import { isLimited, isRecoveryStep, stepsToRepeat } from './rules.ts';
+import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 import { runStateOf } from './run-state.ts';
 
 /** Where the run stands. Until the leader has recorded a cancellation, its result may be out of date, so the orders are preferred. */

@@ -6,8 +6,7 @@
  * order if the node stays idle.
  */
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
-import type { Order } from '../orders/order.ts';
-import type { Step } from '../plan.ts';
+import type { Order, Step } from '../model/index.ts';
 import type { OrderFacts, RunFacts } from './facts.ts';
 import { purposeOf, type NewOrder } from './order-builder.ts';
 import { isInProgress, wasNeverBegun } from './order-state.ts';

@@ -1,9 +1,6 @@
 /** Builds the orders that one decision issues for one step of a run. */
 import assert from 'node:assert/strict';
-import type { Order } from '../orders/order.ts';
-import type { Work } from '../orders/work.ts';
-import type { Plan, Step } from '../plan.ts';
-import { reconnectMs } from '../runs/default-limits.ts';
+import { reconnectMs, type Order, type Work, type Plan, type Step } from '../model/index.ts';
 import type { RunFacts } from './facts.ts';
 import type { Probe } from './rolling.ts';
 import type { TargetState } from './target-state.ts';

@@ -2,8 +2,8 @@
 import { noBytes } from '../../../lib/values/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import type { Order, Outcome } from '../orders/order.ts';
-import { readOrder } from '../records/orders.ts';
+import type { Order, Outcome } from '../model/index.ts';
+import { readOrder } from '../records/index.ts';
 import type { OrderFacts } from './facts.ts';
 import { orderStateOf } from './order-state.ts';
 import * as words from './words.ts';

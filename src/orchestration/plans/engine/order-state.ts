@@ -7,8 +7,8 @@ import { withoutColours } from '../../../lib/text/index.ts';
 import { noBytes } from '../../../lib/values/index.ts';
 import { orchestratorName } from '../../../protocol/events/index.ts';
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
-import { interruptsRelay, type Order, type OrderResult } from '../orders/order.ts';
-import { readOrderResult } from '../records/orders.ts';
+import { interruptsRelay, type Order, type OrderResult } from '../model/index.ts';
+import { readOrderResult } from '../records/index.ts';
 import * as words from './words.ts';
 
 interface Open {

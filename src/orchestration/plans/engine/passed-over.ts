@@ -4,10 +4,9 @@
  * For example, `replicas` and then `leader` run the same sub-plan, and db2 is left drained in `replicas`. It becomes the leader before the
  * run is resumed. `leader` will take it, but until then it keeps its slot in `replicas`. If the other replicas need that slot, the run fails.
  */
-import type { Step } from '../plan.ts';
+import { concurrencyOf, type Step } from '../model/index.ts';
 import type { HalfWay } from './half-way.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
-import { concurrencyOf } from './rules.ts';
 import type { StepState } from './step-state.ts';
 import type { TargetState } from './target-state.ts';
 import { failedState, skippedState, waitingState } from './unstarted-targets.ts';

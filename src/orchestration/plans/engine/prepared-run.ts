@@ -1,9 +1,17 @@
 /** Checks that a run's plan can run at all, and precomputes the data about its steps that stays constant throughout the run. */
 import { orderKey, questionKey } from '../../../protocol/keys/index.ts';
 import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
-import { bypassProblem } from '../approvals/rule.ts';
-import { isLoop, loopProblem, stepsWithLoopsMax, withIterations } from '../loops.ts';
-import { isNodeWork, type Plan, type PlanRun, type Step } from '../plan.ts';
+import {
+  bypassProblem,
+  isLoop,
+  loopProblem,
+  stepsWithLoopsMax,
+  withIterations,
+  isNodeWork,
+  type Plan,
+  type PlanRun,
+  type Step,
+} from '../model/index.ts';
 import { halfWayNodesFor, type HalfWay } from './half-way.ts';
 import { impliedNeedsOf } from './needs.ts';
 import { recomparedBefore } from './recompare.ts';

@@ -5,15 +5,14 @@
  * The leader keeps the order (`orchestrator/runs/run-queue.ts`).
  */
 import { hasTurn, isWaiting, type TurnQueues } from '../../waits/index.ts';
-import type { PlanRun, Step } from '../plan.ts';
-import { isAdHoc } from '../runs/run-title.ts';
+import { isAdHoc, isLimited, type PlanRun, type Step } from '../model/index.ts';
 import { isPlainCleanup } from './cleanups.ts';
 import type { Hold, RunFacts } from './facts.ts';
 import { rolledSteps } from './half-way.ts';
 import { preparedRun } from './prepared-run.ts';
 import { cancelledResult } from './result.ts';
 import { rolloutsOf } from './rollouts.ts';
-import { failsPlan, isLimited, isRecoveryStep } from './rules.ts';
+import { failsPlan, isRecoveryStep } from './rules.ts';
 import { isInProgress, runStateAt } from './run-state.ts';
 import type { RunState } from './step-state.ts';
 

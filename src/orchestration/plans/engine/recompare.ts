@@ -6,7 +6,7 @@
  *
  * A target that now does the work also repeats the dependent steps that it had passed, such as one that enables it again.
  */
-import type { PlanResult, PlanRun, Resumes, StepResult } from '../plan.ts';
+import { workedTargets, type PlanResult, type PlanRun, type Resumes } from '../model/index.ts';
 import { dependenciesOf } from './rules.ts';
 
 type NodesByStep = NonNullable<Resumes['recompare']>;
@@ -33,12 +33,6 @@ export const recomparedBefore = ({
     if (byNode.size > 0) byStep.set(step.name, byNode);
   }
   return byStep;
-};
-
-/** The targets on which the step has changed something, or still has to. */
-export const workedTargets = ({ done, unchanged, due = [] }: StepResult): ReadonlySet<string> => {
-  const idle = new Set(unchanged);
-  return new Set([...done.filter((node) => !idle.has(node)), ...due]);
 };
 
 /** By step, the targets whose success in the earlier runs no longer applies, because a comparison above it has since become true. */

@@ -7,8 +7,8 @@ import { orchestratorName } from '../../../protocol/events/index.ts';
 import { resolveTo, type Future, type Operation } from '../../../protocol/index.ts';
 import { object, oneOf, optional, text } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import { encodeValidated, integerFromZero, readJson } from '../records/json.ts';
-import { recordContentType } from '../records/orders.ts';
+import { encodeValidated, integerFromZero, readJson } from '../model/index.ts';
+import { recordContentType } from '../records/index.ts';
 import * as words from './words.ts';
 
 export interface RerunWait {

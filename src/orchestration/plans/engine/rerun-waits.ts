@@ -1,6 +1,5 @@
 /** The engine's part in a step that waits for reruns: its state, its start and its timeout. */
-import type { Outcome } from '../orders/order.ts';
-import type { Step } from '../plan.ts';
+import type { Outcome, Step } from '../model/index.ts';
 import type { RunFacts, StateFacts } from './facts.ts';
 import type { RerunWait } from './rerun-wait-record.ts';
 import { isBlockedByWindow } from './rules.ts';

@@ -1,11 +1,18 @@
 /** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
-import { isLoop, parseStepName } from '../loops.ts';
-import { isOk, type OrderResult } from '../orders/order.ts';
-import type { PlanResult, Step, StepResult } from '../plan.ts';
+import {
+  isLoop,
+  parseStepName,
+  isOk,
+  isLimited,
+  type OrderResult,
+  type PlanResult,
+  type Step,
+  type StepResult,
+} from '../model/index.ts';
 import { queueStop, unfinishedCleanups } from './cleanups.ts';
 import type { RunFacts } from './facts.ts';
 import { finalAnswers } from './final-answers.ts';
-import { isLimited, isRecoveryStep, stepsToRepeat } from './rules.ts';
+import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 import { runStateOf } from './run-state.ts';
 import type { RunState, StepState } from './step-state.ts';
 import { isTouched, type TargetState } from './target-state.ts';

@@ -2,9 +2,15 @@
 import { groupBy } from '../../../lib/collections/index.ts';
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { namesText, shortened } from '../../../lib/values/index.ts';
-import { isLoop, parseStepName, withIterations } from '../loops.ts';
-import { nodeNamesText } from '../nodes/node-names.ts';
-import type { PlanResult, PlanRun, Step } from '../plan.ts';
+import {
+  isLoop,
+  parseStepName,
+  withIterations,
+  nodeNamesText,
+  type PlanResult,
+  type PlanRun,
+  type Step,
+} from '../model/index.ts';
 import { settledTargets } from './recompare.ts';
 import { isRecoveryStep, stepsToRepeat } from './rules.ts';
 

@@ -1,6 +1,5 @@
-/** What a resumed run inherits from the loops (`../loops.ts`) of the earlier one. `done` lists, by step, the targets that need no repeat. */
-import { withIterations } from '../loops.ts';
-import type { PlanResult, PlanRun, Step, StepResult } from '../plan.ts';
+/** What a resumed run inherits from the loops (`model/loops.ts`) of the earlier one. `done` lists, by step, the targets that need no repeat. */
+import { withIterations, type PlanResult, type PlanRun, type Step, type StepResult } from '../model/index.ts';
 import { inheritedDone, loopEnds, resultsByName } from './half-way.ts';
 import { canTakeOver, isRecoveryStep } from './rules.ts';
 

@@ -8,10 +8,16 @@
  * In a step's result, `done` lists the targets that succeeded, and `leftOut` those that failed or were skipped. A run's own `resumes` is
  * what it inherited, if it was itself resumed.
  */
-import { hasApprovalRule } from '../approvals/rule.ts';
-import { isLoop } from '../loops.ts';
-import { isOk } from '../orders/order.ts';
-import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import {
+  hasApprovalRule,
+  isLoop,
+  isOk,
+  type PlanResult,
+  type PlanRun,
+  type Resumes,
+  type Step,
+  type StepResult,
+} from '../model/index.ts';
 import { halfWayAfter } from './half-way.ts';
 import { keptAnswers, type Progress } from './kept-answers.ts';
 import { outdatedTargets, recompareAfter } from './recompare.ts';

@@ -10,13 +10,10 @@
  * comes to the same conclusion, and a step that has ended stays ended.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
-import { isOk } from '../orders/order.ts';
-import { isNodeWork, isSigned, type Step } from '../plan.ts';
-import { patchTask } from '../tasks/tasks.ts';
-import { type Work } from '../orders/work.ts';
+import { isOk, isNodeWork, isSigned, concurrencyOf, type Step, type Work } from '../model/index.ts';
+import { patchTask } from '../records/index.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
 import { wasNeverBegun } from './order-state.ts';
-import { concurrencyOf } from './rules.ts';
 import { countsAsFailed, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
 

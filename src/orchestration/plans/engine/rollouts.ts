@@ -3,10 +3,17 @@
  * same approvals and waits for reruns.
  */
 import { parseOrderKey } from '../../../protocol/keys/index.ts';
-import { isLoop, stepsByName, stepsReferredToBy, withIterations } from '../loops.ts';
-import { isNodeWork, type PlanRun, type Step } from '../plan.ts';
-import { isAdHoc } from '../runs/run-title.ts';
-import { concurrencyOf } from './rules.ts';
+import {
+  isLoop,
+  stepsByName,
+  stepsReferredToBy,
+  withIterations,
+  isNodeWork,
+  isAdHoc,
+  concurrencyOf,
+  type PlanRun,
+  type Step,
+} from '../model/index.ts';
 
 export interface Rollouts {
   /** In the order of the plan. */

@@ -6,9 +6,15 @@
  *
  * docs/internals/orchestration.md explains how to add a keyword.
  */
-import { isLoop } from '../loops.ts';
-import { isOk, type Outcome } from '../orders/order.ts';
-import { isNodeWork, resultReferenceText, type Comparison, type Condition, type Step } from '../plan.ts';
+import {
+  isOk,
+  resultReferenceText,
+  concurrencyOf,
+  type Outcome,
+  type Comparison,
+  type Condition,
+  type Step,
+} from '../model/index.ts';
 import type { ClosedWindow } from './facts.ts';
 import * as words from './words.ts';
 
@@ -116,14 +122,6 @@ export type Admission =
   { readonly kind: 'now' } | { readonly kind: 'later' | 'never'; readonly reason: string };
 
 const now: Admission = { kind: 'now' };
-
-/** How many targets may run at once. Any beyond the turn's limit would only queue for the turn. */
-export const concurrencyOf = ({ concurrency = Infinity, turn }: Pick<Step, 'concurrency' | 'turn'>): number =>
-  Math.min(concurrency, turn?.atMost ?? Infinity);
-
-/** Whether the step takes its nodes a few at a time. */
-export const isLimited = (step: Step): boolean =>
-  isLoop(step) || (isNodeWork(step.work) && concurrencyOf(step) < Infinity);
 
 /** How many targets may fail or be overtaken, because their nodes do not start their orders, before the others must keep the listed order. */
 export const overtakenMaxOf = ({ keepsOrder, maxFailures = 0 }: Step): number =>

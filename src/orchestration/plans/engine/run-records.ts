@@ -14,15 +14,23 @@ import {
   parsePlanOrOrderKey,
 } from '../../../protocol/keys/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import { readQuestion, type Question } from '../approvals/questions.ts';
-import { approvalRuleOf } from '../approvals/rule.ts';
-import { approvalBy } from '../approvals/tally.ts';
-import { callerKeyOf } from '../orders/caller-key.ts';
-import type { Plan, PlanResult, PlanRun, Step } from '../plan.ts';
-import { withListedOrder } from '../records/listed-order.ts';
-import { readPlanRun } from '../records/plans.ts';
-import { readResultOfRun } from '../records/results.ts';
-import { scheduleIdIn } from '../runs/run-start.ts';
+import {
+  readQuestion,
+  withListedOrder,
+  readPlanRun,
+  readResultOfRun,
+  scheduleIdIn,
+  type Question,
+} from '../records/index.ts';
+import {
+  approvalRuleOf,
+  callerKeyOf,
+  type Plan,
+  type PlanResult,
+  type PlanRun,
+  type Step,
+} from '../model/index.ts';
+import { approvalBy } from './tally.ts';
 import type { Approval, QueuePlace, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';
 import { unlimitedAmong } from './queue.ts';

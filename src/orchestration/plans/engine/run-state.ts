@@ -5,12 +5,17 @@
  * The facts are the run's records in the store. A target starts when its gate is open, which means that the step's conditions and needs
  * (its dependencies on earlier steps) are met, and when the step's limits admit it (`target-admission.ts`).
  */
-import { approvalRuleOf } from '../approvals/rule.ts';
-import { tallyText } from '../approvals/tally.ts';
-import { isOk, type Outcome } from '../orders/order.ts';
-import { isLoop } from '../loops.ts';
-import { isNodeWork, type Condition, type Step } from '../plan.ts';
-import { isAdHoc } from '../runs/run-title.ts';
+import {
+  approvalRuleOf,
+  isOk,
+  isLoop,
+  isNodeWork,
+  isAdHoc,
+  type Outcome,
+  type Condition,
+  type Step,
+} from '../model/index.ts';
+import { tallyText } from './tally.ts';
 import { queueStop, stoppedBy, wasKeptBackByQueue, whySubPlanNeverStarted } from './cleanups.ts';
 import type { RunFacts, StateFacts, Stop } from './facts.ts';
 import type { StatesOf } from './iteration-state.ts';

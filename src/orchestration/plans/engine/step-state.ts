@@ -1,6 +1,5 @@
 /** The types of a run's state, which `run-state.ts` derives from the run's records in the store. */
-import type { Outcome } from '../orders/order.ts';
-import type { Step } from '../plan.ts';
+import type { Outcome, Step } from '../model/index.ts';
 import type { RerunWaitProgress } from './rerun-waits.ts';
 import type { Probe, UnclaimedOrder } from './rolling.ts';
 import type { TargetStates } from './target-state.ts';

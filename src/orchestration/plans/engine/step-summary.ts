@@ -1,5 +1,5 @@
 /** Derives a step's outcome and reason from those of its targets. */
-import { isOk, type Outcome } from '../orders/order.ts';
+import { isOk, type Outcome } from '../model/index.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import { outcomeOfStep } from './rules.ts';
 import { countsAsFailed, type TargetState } from './target-state.ts';

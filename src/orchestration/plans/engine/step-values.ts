@@ -4,12 +4,18 @@
  * `Step.only` lists comparisons that must all be true for a target to do the work, and `Step.values` the parameters to fill in.
  */
 import { isObject } from '../../../lib/values/index.ts';
-import { jsonText } from '../parameters/parameter-values.ts';
-import type { ParameterValue } from '../parameters/parameter-values.ts';
-import { isStdoutCut, reportedBytesMax, streamsOf } from '../orders/order.ts';
-import type { OrderResult } from '../orders/order.ts';
-import type { Comparison, Step, ValuePath } from '../plan.ts';
-import type { Work } from '../orders/work.ts';
+import {
+  jsonText,
+  isStdoutCut,
+  reportedBytesMax,
+  streamsOf,
+  type ParameterValue,
+  type OrderResult,
+  type Comparison,
+  type Step,
+  type ValuePath,
+  type Work,
+} from '../model/index.ts';
 import type { StepTargets, TargetState } from './target-state.ts';
 import { resultSourcesOf, type WithheldBy } from './unknown-results.ts';
 import { windowClosed } from './words.ts';

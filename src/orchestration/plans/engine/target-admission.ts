@@ -6,12 +6,11 @@
  * have shown that the other members are healthy, and it stops if too many of them are down.
  */
 import assert from 'node:assert/strict';
-import type { Step } from '../plan.ts';
-import { isAdHoc } from '../runs/run-title.ts';
+import { isAdHoc, concurrencyOf, type Step } from '../model/index.ts';
 import type { StateFacts } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import { isRolling, RollingMembers, type Probe, type UnclaimedOrder } from './rolling.ts';
-import { admissionOf, concurrencyOf, overtakenMaxOf, type Admission } from './rules.ts';
+import { admissionOf, overtakenMaxOf, type Admission } from './rules.ts';
 import type { EarlierTargets } from './step-values.ts';
 import type { TargetState } from './target-state.ts';
 import { holdersFirst, stateWithTurn } from './turns.ts';

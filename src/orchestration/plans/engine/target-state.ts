@@ -6,11 +6,17 @@
  * gets another one, without using up a try.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
-import { reconnectMs } from '../runs/default-limits.ts';
-import { isOk, type OrderResult, type Outcome } from '../orders/order.ts';
-import { isNodeWork, type Step } from '../plan.ts';
-import type { TargetStatus, TargetView } from '../runs/view.ts';
-import { type Work } from '../orders/work.ts';
+import {
+  reconnectMs,
+  isOk,
+  isNodeWork,
+  type OrderResult,
+  type Outcome,
+  type Step,
+  type TargetStatus,
+  type TargetView,
+  type Work,
+} from '../model/index.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
 import { mayBegin, wasNeverBegun } from './order-state.ts';
 import type { PreparedStep } from './prepared-run.ts';

@@ -1,8 +1,8 @@
 /** Drops what the engine does not need of an order's result, to save memory. */
 import type { Future } from '../../../protocol/index.ts';
 import type { ParsedPlanOrOrderKey } from '../../../protocol/keys/index.ts';
-import type { Plan } from '../plan.ts';
-import { readOrderResult, writeOrderResult } from '../records/orders.ts';
+import type { Plan } from '../model/index.ts';
+import { readOrderResult, writeOrderResult } from '../records/index.ts';
 
 /** Shorter results are not worth trimming. */
 const shortResultBytes = 256;

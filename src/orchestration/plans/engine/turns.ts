@@ -27,13 +27,11 @@ import {
   turnWaitExplanation,
   type TurnParticipant,
 } from '../../waits/index.ts';
-import { isOk } from '../orders/order.ts';
-import type { Step, StepTurn } from '../plan.ts';
+import { isOk, publicCause, type Step, type StepTurn } from '../model/index.ts';
 import type { OrderFacts, RunFacts, StateFacts } from './facts.ts';
 import { wasNeverBegun } from './order-state.ts';
 import { isActive, type StepTargets, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
-import { publicCause } from '../runs/private-output.ts';
 
 /** A change to one node's turn that the orchestrator must write. */
 export type TurnMove =

@@ -2,7 +2,7 @@
  * The steps that an option of the run keeps from running. Such a step's result is unknown, which is not the same as missing: a missing
  * result differs from every string, but an unknown one decides nothing.
  */
-import type { PlanRun, Step } from '../plan.ts';
+import type { PlanRun, Step } from '../model/index.ts';
 import { conditionHolds, voteOf } from './rules.ts';
 
 /** `skip`: `--skip` or `--from`. `dry_run`: `--noop` or `noop: true`. `window`: the run's window has closed. */

@@ -1,5 +1,5 @@
 /** The states of targets that have no order in a step: they are waiting, are about to get their first order, or finish without one. */
-import { isNodeWork, type Step } from '../plan.ts';
+import { isNodeWork, type Step } from '../model/index.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import {
   failedComparison,

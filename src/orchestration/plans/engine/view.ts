@@ -1,9 +1,15 @@
 /** Builds the status of a run for display. */
-import { isLoop } from '../loops.ts';
-import { isOk } from '../orders/order.ts';
-import type { PlanResult, Step, StepResult } from '../plan.ts';
-import { cancellationRecord } from '../runs/cancellation.ts';
-import type { PlanView, StepView, TargetView } from '../runs/view.ts';
+import {
+  isLoop,
+  isOk,
+  type PlanResult,
+  type Step,
+  type StepResult,
+  type PlanView,
+  type StepView,
+  type TargetView,
+} from '../model/index.ts';
+import { cancellationRecord } from './cancellation.ts';
 import type { Hold, RunFacts } from './facts.ts';
 import { stateWithHalfWayFirst } from './half-way-first.ts';
 import { outcomeOfUnfinished, stepResult } from './result.ts';

@@ -7,10 +7,17 @@ import { groupBy } from '../../../lib/collections/index.ts';
 import { shortened } from '../../../lib/values/index.ts';
 import { formatDuration } from '../../../protocol/index.ts';
 import type { PlanTurn } from '../../../protocol/waiting/index.ts';
-import { nodeNamesText } from '../nodes/node-names.ts';
-import type { Order, Outcome } from '../orders/order.ts';
-import { stepsNamedBy } from '../plan.ts';
-import type { Comparison, Condition, LeftHalfWay, PlanResult, Step } from '../plan.ts';
+import {
+  nodeNamesText,
+  stepsNamedBy,
+  type Order,
+  type Outcome,
+  type Comparison,
+  type Condition,
+  type LeftHalfWay,
+  type PlanResult,
+  type Step,
+} from '../model/index.ts';
 
 const causeLengthMax = 500;
 

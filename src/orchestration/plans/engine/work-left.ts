@@ -1,6 +1,5 @@
 /** The work that a run still has for each node. */
-import { isOutcome } from '../orders/order.ts';
-import type { PlanView } from '../runs/view.ts';
+import { isOutcome, type PlanView } from '../model/index.ts';
 import type { RunFacts } from './facts.ts';
 import { planView } from './view.ts';
 

@@ -7,9 +7,8 @@
  * `reportProblem` records an error at the value's line in the plan file, and returns undefined.
  */
 import { canonicalPrincipal, isSegment, parsePrincipal } from '../../../protocol/scopes/index.ts';
-import type { Step } from '../plan.ts';
+import { forMessage, type Step } from '../model/index.ts';
 import { isMap, type YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 
 /** The items of `users` or `roles`. An empty list or an unset parameter is an error, because it could open the approval to everyone. */
 const namesOf = (approve: YamlPart, keyword: string): readonly YamlPart[] => {

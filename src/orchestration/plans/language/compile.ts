@@ -1,22 +1,25 @@
 /** From the text of a plan to a plan that is ready to run. */
 import { FuturestoreError } from '../../../protocol/index.ts';
-import { bypassProblem } from '../approvals/rule.ts';
-import { hasUsableName } from '../engine/prepared-run.ts';
-import { stepsWithLoopsMax } from '../loops.ts';
-import type { ParameterValue } from '../parameters/parameter-values.ts';
-import type { Plan, Step } from '../plan.ts';
-import { declaresDefaults } from '../published/stored-defaults.ts';
-import { writePlanRun } from '../records/plans.ts';
-import type { TaskValues } from '../tasks/task-values.ts';
+import {
+  bypassProblem,
+  stepsWithLoopsMax,
+  planProblemText,
+  type ParameterValue,
+  type Plan,
+  type Step,
+  type KnownNode,
+  type PlanProblem,
+} from '../model/index.ts';
+import { hasUsableName } from '../engine/index.ts';
+import { declaresDefaults } from './stored-defaults.ts';
+import { writePlanRun, type TaskValues } from '../records/index.ts';
 import { flatten } from './flatten.ts';
 import { nodesOfSelector, reportHazards } from './hazards/rollouts.ts';
 import { withLockstep } from './lockstep.ts';
 import { nodesWithoutCluster } from './nodes.ts';
-import type { SelectorData, KnownNode, MissingSelectorData } from './nodes.ts';
+import type { SelectorData, MissingSelectorData } from './nodes.ts';
 import { defaultPlanTimeoutMs, PlanReader } from './plan-reader.ts';
 import type { PlanSources, ReaderHooks } from './plan-reader.ts';
-import { planProblemText } from './problems.ts';
-import type { PlanProblem } from './problems.ts';
 
 export interface PlanContext {
   /** Strings are parsed according to the parameters' types, so command-line values need no conversion. */

@@ -12,10 +12,11 @@ import {
   isFileOwner,
   isNodePath,
   lastPathSegment,
-} from '../orders/file-work.ts';
-import type { FileWork, UploadWork } from '../orders/file-work.ts';
+  forMessage,
+  type FileWork,
+  type UploadWork,
+} from '../model/index.ts';
 import type { YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 
 /** The caller's files. Available only if the caller stays connected during the run. */
 export interface LocalFiles {

@@ -7,11 +7,14 @@
  *
  * `Needs` are dependencies: they map the name of an earlier step to whether it must be `ok`, or merely have `ended`.
  */
-import type { Needs } from '../engine/needs.ts';
-import { minimalNeeds } from '../engine/needs.ts';
-import { toleratesFailures } from '../engine/rules.ts';
-import { nameInIteration } from '../loops.ts';
-import type { Condition, Iteration, Step, ValuePath } from '../plan.ts';
+import { minimalNeeds, toleratesFailures, type Needs } from '../engine/index.ts';
+import {
+  nameInIteration,
+  type Condition,
+  type Iteration,
+  type Step,
+  type ValuePath,
+} from '../model/index.ts';
 import { needsAfterFailure } from './lockstep.ts';
 import { cleanedUpBy, draftIn, prerequisitesOf } from './outline.ts';
 import type { Item, Loop, SubPlan } from './outline.ts';

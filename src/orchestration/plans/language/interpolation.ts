@@ -4,10 +4,9 @@
  * The result is an `Interpolated`, which keeps the values apart from the literal text so that they can be quoted later. With port=80,
  * `curl web:$port/up` becomes the start `curl web:` and the value `{ name: 'port', value: '80', after: '/up' }`.
  */
-import { WholeFloat } from '../parameters/parameter-values.ts';
+import { WholeFloat, forMessage } from '../model/index.ts';
 import { Interpolated, alreadyReported } from './parts.ts';
 import type { YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 
 /** A `$name` or `${name}` in a string. `$$` and `${$}` have the name `$`, and stand for a literal dollar sign. */
 interface Reference {

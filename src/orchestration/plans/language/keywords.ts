@@ -1,5 +1,5 @@
 /** The keywords of the plan language. `check/coverage.ts` must list each of them. */
-import { settingNames } from '../orders/work.ts';
+import { settingNames } from '../model/index.ts';
 
 export const planKeywords = ['description', 'parameters', 'timeout', 'lockstep', 'steps', 'publish'] as const;
 

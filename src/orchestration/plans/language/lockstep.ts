@@ -4,10 +4,8 @@
  *
  * An `Item` is one entry in a list of steps. `Needs` map the name of an earlier step to whether it must be `ok`, or merely have `ended`.
  */
-import type { Needs } from '../engine/needs.ts';
-import { takesMembersDown } from '../engine/rolling.ts';
-import { concurrencyOf } from '../engine/rules.ts';
-import type { Step } from '../plan.ts';
+import { takesMembersDown, type Needs } from '../engine/index.ts';
+import { concurrencyOf, type Step } from '../model/index.ts';
 import { isSkipped, prerequisitesOf, sortedByDependencies } from './outline.ts';
 import type { Item, SubPlan } from './outline.ts';
 import type { StepDraft } from './step.ts';

@@ -1,9 +1,8 @@
-/** Reads a step with `for_each`: a sub-plan that runs once for each node. `../loops.ts` describes what it compiles to. */
-import { stepsWithLoopsMax } from '../loops.ts';
+/** Reads a step with `for_each`: a sub-plan that runs once for each node. `model/loops.ts` describes what it compiles to. */
+import { stepsWithLoopsMax, forMessage } from '../model/index.ts';
 import type { SelectedNodes } from './nodes.ts';
 import type { Loop, SubPlan } from './outline.ts';
 import { isMap, type YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 import { listedOrderOf, selectedBy } from './step-targets.ts';
 import { commonFieldsOf, concurrencyIn, maxFailuresOf } from './step.ts';
 

@@ -4,8 +4,13 @@
  * A selector is a list of items, such as `web*, role=db and facts.os.family=Debian, not web3`. An item combines terms with `and`, `or` and
  * `not`. An exclusion, such as the last item here, removes nodes from what the other items select.
  */
-import { isFactKnown } from '../nodes/facts.ts';
-import { nameSuggestion, listForMessage, forMessage } from './problems.ts';
+import {
+  isFactKnown,
+  nearestName as nameSuggestion,
+  listForMessage,
+  forMessage,
+  type KnownNode,
+} from '../model/index.ts';
 import { isExclusion, parseItems } from './selection.ts';
 import type { Item, Selection } from './selection.ts';
 import {
@@ -17,9 +22,7 @@ import {
   nodesWithLiteralVariable,
   nodesWithVariable,
 } from './selector-terms.ts';
-import type { KnownNode, Names, TermMatch } from './selector-terms.ts';
-
-export type { KnownNode };
+import type { Names, TermMatch } from './selector-terms.ts';
 
 /** Pass this very array to inspect a plan without a cluster. The text of each item is then returned in place of its nodes. */
 export const nodesWithoutCluster: readonly KnownNode[] = [];

@@ -1,10 +1,8 @@
 /** Validates the references between the steps of one file, and sorts the steps by their dependencies. */
-import type { Comparison } from '../plan.ts';
-import { isProgram } from '../orders/work.ts';
+import { isProgram, nearestName as nameSuggestion, forMessage, type Comparison } from '../model/index.ts';
 import type { StepDraft } from './step.ts';
 import type { OutcomeTest } from './when.ts';
 import type { YamlPart } from './parts.ts';
-import { nameSuggestion, forMessage } from './problems.ts';
 
 /** One entry in a file's list of steps: a step with work, or a sub-plan. */
 export interface Item {

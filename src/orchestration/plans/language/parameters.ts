@@ -6,13 +6,18 @@
  * replaces a value whose error has been reported.
  */
 import { isList } from '../../../lib/values/index.ts';
-import type { ParameterValue } from '../parameters/parameter-values.ts';
+import {
+  nearestName as nameSuggestion,
+  knownNames,
+  forMessage,
+  anyType,
+  parseType,
+  type ParameterValue,
+  type ParameterType,
+} from '../model/index.ts';
 import { interpolate, referencesIn } from './interpolation.ts';
 import { Interpolated, isMap, alreadyReported, YamlPart, ResultReference } from './parts.ts';
-import { nameSuggestion, knownNames, forMessage } from './problems.ts';
 import type { SecretNames } from './sensitive-parameters.ts';
-import { anyType, parseType } from './types.ts';
-import type { ParameterType } from './types.ts';
 
 /** Parameter values by name. Each is a `ParameterValue`, except that strings built by an outer plan stay `Interpolated`. */
 export type Values = ReadonlyMap<string, unknown>;

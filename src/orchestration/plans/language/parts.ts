@@ -1,11 +1,14 @@
 /** The values in a plan file, each with its location, so that problems can name their line. */
 import { isList, isObject } from '../../../lib/values/index.ts';
 import { formatDuration, limits, parseDuration } from '../../../protocol/index.ts';
-import { WholeFloat } from '../parameters/parameter-values.ts';
-import type { ParameterValue } from '../parameters/parameter-values.ts';
-import { readParameter } from '../records/task-json.ts';
-import { nameSuggestion, forMessage } from './problems.ts';
-import type { PlanProblem } from './problems.ts';
+import {
+  WholeFloat,
+  readParameter,
+  nearestName as nameSuggestion,
+  forMessage,
+  type ParameterValue,
+  type PlanProblem,
+} from '../model/index.ts';
 
 /** Stands in for a missing parameter value. The omission is reported once, so each use of this value reports no further problem. */
 export const alreadyReported = Symbol('missing');

@@ -6,20 +6,18 @@
  */
 import { decodeTextFile, encodingProblem, parseYaml, YamlError } from '../../../lib/text/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
-import type { TaskValues } from '../tasks/task-values.ts';
-import type { Work } from '../orders/work.ts';
+import type { TaskValues } from '../records/index.ts';
+import { forMessage, type Work, type KnownNode, type PlanProblem } from '../model/index.ts';
 import type { LocalFiles } from './file-steps.ts';
 import { planKeywords } from './keywords.ts';
 import { readLoop, reportLoopKeywords } from './loop.ts';
 import { nodesWithoutCluster, selectNodes } from './nodes.ts';
-import type { SelectorData, KnownNode, SelectedNodes, MissingSelectorData } from './nodes.ts';
+import type { SelectorData, SelectedNodes, MissingSelectorData } from './nodes.ts';
 import { sortedByDependencies } from './outline.ts';
 import type { Item, SubPlan } from './outline.ts';
 import { substitute, namesDeclared, valuesOf } from './parameters.ts';
 import type { PlanArguments, Values } from './parameters.ts';
 import { isMap, alreadyReported, YamlPart, readUnquoted } from './parts.ts';
-import { forMessage } from './problems.ts';
-import type { PlanProblem } from './problems.ts';
 import { followSecrets, secretNamesOf } from './sensitive-parameters.ts';
 import type { SecretNames, SecretSources } from './sensitive-parameters.ts';
 import { draftOf, kindOfStep, noExpressionsAdvice, stepName } from './step.ts';

@@ -1,9 +1,6 @@
 /** `run_as` and `env_vars` of a step or a check, as in Bolt. */
-import { isUserName, isVariableName } from '../orders/names.ts';
-import { jsonText } from '../parameters/parameter-values.ts';
-import type { ProgramSettings } from '../orders/work.ts';
+import { isUserName, isVariableName, jsonText, forMessage, type ProgramSettings } from '../model/index.ts';
 import type { YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 
 /** A check inherits its step's settings, unless it sets its own. */
 export const settingsOf = (part: YamlPart, inherited: ProgramSettings = {}): ProgramSettings => {

@@ -1,11 +1,10 @@
 /** What a plan's own file says about publishing it, and which parameters it declares. Neither needs the plan to be compiled. */
 import { nearestName } from '../../../lib/text/index.ts';
-import type { ParameterValue, Parameters } from '../parameters/parameter-values.ts';
+import type { ParameterValue, Parameters, PlanProblem } from '../model/index.ts';
 import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';
 import { parsePlanFile } from './plan-reader.ts';
 import type { PlanFile } from './plan-reader.ts';
-import type { PlanProblem } from './problems.ts';
 
 export interface DeclaredParameter {
   readonly name: string;

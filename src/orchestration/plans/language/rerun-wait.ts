@@ -4,7 +4,7 @@
  *     wait_for_reruns: { from: web3, consumers: lb* }
  */
 import { isSegment } from '../../../protocol/scopes/index.ts';
-import type { RerunWaitWork } from '../plan.ts';
+import type { RerunWaitWork } from '../model/index.ts';
 import type { SelectedNodes } from './nodes.ts';
 import { isMap, type YamlPart } from './parts.ts';
 import { selectedBy } from './step-targets.ts';

@@ -1,5 +1,5 @@
 /** Parses selectors: `web*`, `role=web`, or `facts.os.family=RedHat and not (group=canary or db1)`. */
-import { forMessage } from './problems.ts';
+import { forMessage } from '../model/index.ts';
 
 export type Selection =
   /** A name, or a pattern such as `web*`. */

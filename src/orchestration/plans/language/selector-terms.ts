@@ -2,15 +2,14 @@
  * Finds the nodes that match one term of a selector: a name (`web*`), a variable (`role=db`), a fact (`facts.os.family=Debian`) or a
  * Puppet class (`class=nginx`). If there are none, it explains why. `nodes.ts` combines the terms.
  */
-import { factValues } from '../nodes/facts.ts';
-import type { NodeRecord } from '../nodes/node-record.ts';
-import { nameSuggestion, knownNames, forMessage } from './problems.ts';
-
-export interface KnownNode {
-  readonly name: string;
-  /** Absent if the node has no relay. */
-  readonly nodeRecord?: NodeRecord;
-}
+import {
+  factValues,
+  nearestName as nameSuggestion,
+  knownNames,
+  forMessage,
+  type KnownNode,
+  type NodeRecord,
+} from '../model/index.ts';
 
 export type Names = ReadonlySet<string>;
 

@@ -1,6 +1,6 @@
 /** Follows a plan's secrets to its steps, also through sub-plans. Only a task's parameters can be encrypted. */
 import { isList } from '../../../lib/values/index.ts';
-import { patchTask } from '../tasks/tasks.ts';
+import { patchTask } from '../records/index.ts';
 import { referencesIn } from './interpolation.ts';
 import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';

@@ -17,7 +17,7 @@ import {
 } from './embedded-code.ts';
 import { assignment, invocationsIn } from './invocations.ts';
 import type { Interpolated, YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
+import { forMessage } from '../model/index.ts';
 import { contextAfter, isEndOf } from './shell-context.ts';
 import type { OpenCommand, ShellContext } from './shell-context.ts';
 

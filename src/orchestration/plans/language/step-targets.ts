@@ -1,13 +1,17 @@
 /** Reads the `targets` of a step in a plan file, and checks that those nodes would accept the step's work. */
 import { namesText } from '../../../lib/values/index.ts';
-import { hasOldRelay, type NodeRecords } from '../nodes/node-record.ts';
-import { nodeRecordsByName } from '../nodes/unfit-nodes.ts';
-import type { Work } from '../orders/work.ts';
-import type { Step } from '../plan.ts';
-import type { KnownNode, SelectedNodes } from './nodes.ts';
+import {
+  hasOldRelay,
+  nodeRecordsByName,
+  forMessage,
+  type NodeRecords,
+  type Work,
+  type Step,
+  type KnownNode,
+} from '../model/index.ts';
+import type { SelectedNodes } from './nodes.ts';
 import { Interpolated } from './parts.ts';
 import type { YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 import { isExclusion, parseItems } from './selection.ts';
 
 /** The names of the nodes that the step selects. Undefined if there is a problem, which is reported at its place in the file. */

@@ -5,17 +5,26 @@
  */
 import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
-import { defaultBeginWithinMs, defaultTimeoutMs } from '../runs/default-limits.ts';
-import { percentOf } from '../engine/rules.ts';
-import type { Check, ValueBinding, Step, StepTurn } from '../plan.ts';
-import { settingNames, type ProgramSettings, type Work } from '../orders/work.ts';
+import {
+  defaultBeginWithinMs,
+  defaultTimeoutMs,
+  settingNames,
+  forMessage,
+  type Check,
+  type ValueBinding,
+  type Step,
+  type StepTurn,
+  type ProgramSettings,
+  type Work,
+  type KnownNode,
+} from '../model/index.ts';
+import { percentOf } from '../engine/index.ts';
 import { approvalWork } from './approval.ts';
 import { fileWork, type LocalFiles } from './file-steps.ts';
 import { stepKeywords } from './keywords.ts';
-import type { KnownNode, SelectedNodes } from './nodes.ts';
+import type { SelectedNodes } from './nodes.ts';
 import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 import { settingsOf } from './program-settings.ts';
 import { rerunWaitWork } from './rerun-wait.ts';
 import { listedOrderOf, reportUnfitTargets, targetsOf } from './step-targets.ts';

@@ -1,8 +1,7 @@
 /** Reads the conditions of a step. */
-import type { Comparison, Condition } from '../plan.ts';
+import { forMessage, type Comparison, type Condition } from '../model/index.ts';
 import { resultPath, twoResultsAdvice } from './parameters.ts';
 import { Interpolated, type YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 
 const conditionWords: readonly Condition['is'][] = ['ok', 'changed', 'unchanged', 'failed', 'skipped'];
 

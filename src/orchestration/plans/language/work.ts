@@ -3,16 +3,34 @@
  *
  * A `YamlPart` is a value in the plan file. Its `reportProblem` records an error at that line, and returns undefined.
  */
-import { defaultBackWithinMs } from '../runs/default-limits.ts';
-import { isClassName, isClassParameter, isEnvironment, isServiceName, isTag } from '../orders/names.ts';
-import type { ValueBinding } from '../plan.ts';
-import { jsonText, WholeFloat, type ParameterValue } from '../parameters/parameter-values.ts';
-import { taskValues, withSecrets, type TaskValues } from '../tasks/task-values.ts';
-import { patchTask, taskWorkOf, type KnownTask } from '../tasks/tasks.ts';
-import type { ClassSection, ProgramSettings, RebootWork, ScriptWork, Work } from '../orders/work.ts';
+import {
+  defaultBackWithinMs,
+  isClassName,
+  isClassParameter,
+  isEnvironment,
+  isServiceName,
+  isTag,
+  jsonText,
+  WholeFloat,
+  forMessage,
+  type ValueBinding,
+  type ParameterValue,
+  type ClassSection,
+  type ProgramSettings,
+  type RebootWork,
+  type ScriptWork,
+  type Work,
+} from '../model/index.ts';
+import {
+  taskValues,
+  withSecrets,
+  patchTask,
+  taskWorkOf,
+  type TaskValues,
+  type KnownTask,
+} from '../records/index.ts';
 import { Interpolated, isMap, ResultReference } from './parts.ts';
 import type { YamlPart } from './parts.ts';
-import { forMessage } from './problems.ts';
 import type { SecretNames } from './sensitive-parameters.ts';
 import { shellLine } from './shell-line.ts';
 

@@ -18,8 +18,7 @@ import {
 import type { Schema } from '../../../protocol/schemas/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Wait } from '../../../protocol/waiting/index.ts';
-import type { CatalogValues } from '../check/catalog-values.ts';
-import { integerFromOne, integerFromZero } from './json.ts';
+import { integerFromOne, integerFromZero, type CatalogValues } from '../model/index.ts';
 
 const resourceLocation = { what: optional(text), file: optional(text), line: optional(integerFromZero) };
 const commonWaitFields = { atLeast: optional(integerFromOne), ...resourceLocation };

@@ -3,8 +3,7 @@ import type { Future } from '../../../protocol/index.ts';
 import { groupOfKey, nodeOfKey } from '../../../protocol/keys/index.ts';
 import { list, object, optional, text } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import type { KnownNode } from '../language/nodes.ts';
-import { readJson, encodeValidated } from './json.ts';
+import { readJson, encodeValidated, type KnownNode } from '../model/index.ts';
 import { readNodeRecord } from './node-records.ts';
 
 export interface Group {

@@ -6,7 +6,7 @@
  *
  * The stored condition has no field `caught`. `encode` expresses it with the other fields, and `decode` restores it.
  */
-import type { Condition, Plan } from '../plan.ts';
+import type { Condition, Plan } from '../model/index.ts';
 
 export interface StoredCondition extends Pick<Condition, 'steps' | 'is'> {
   /** The condition also sees the failures of steps with `catchErrors`. In other words, its `caught` is empty. */

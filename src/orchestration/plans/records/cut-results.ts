@@ -5,8 +5,7 @@
  * A step's cause counts its dropped `leftOut`. If every target succeeded, nothing marks the cut, and a result in which all nodes have
  * changed looks the same. So that counts as cut too, if it could have been.
  */
-import { isOk } from '../orders/order.ts';
-import type { PlanResult, PlanRun, StepResult } from '../plan.ts';
+import { isOk, type PlanResult, type PlanRun, type StepResult } from '../model/index.ts';
 
 const countInCause =
   /\((\d+) targets (?:did not succeed: too many to list|were not ok: too many to list them here)\)$/;

@@ -5,7 +5,7 @@
  * A large run, or one with a loop, is stored in one, compressed. So must be a run with a field that the last release does not know, under a new
  * feature's name. `stored-fields.test.ts` lists the known fields.
  */
-import type { Plan, PlanRun, Step } from '../plan.ts';
+import type { Plan, PlanRun, Step } from '../model/index.ts';
 import { compressed, decompressed, type Method } from './compression.ts';
 
 const stepName = 'newer_servers';

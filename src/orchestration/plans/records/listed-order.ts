@@ -2,8 +2,7 @@
  * Stores `Step.listsOrder`. The stored step has no field for it, so it is a parameter of the run's content type: `; listed=5` is a
  * hexadecimal mask over the run's loops and limited steps, with the first as the lowest bit. Without it, each of them may list an order.
  */
-import { isLimited } from '../engine/rules.ts';
-import type { Plan, PlanRun, Step } from '../plan.ts';
+import { isLimited, type Plan, type PlanRun, type Step } from '../model/index.ts';
 
 /** A content type has room for no more. */
 const digitsMax = 16;

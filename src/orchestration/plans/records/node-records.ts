@@ -9,9 +9,7 @@ import {
   text,
 } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult, Schema } from '../../../protocol/schemas/index.ts';
-import type { NodeRecord } from '../nodes/node-record.ts';
-import { workKinds } from '../orders/work.ts';
-import { integerFromZero, readJson, encodeValidated } from './json.ts';
+import { workKinds, integerFromZero, readJson, encodeValidated, type NodeRecord } from '../model/index.ts';
 
 const names = optional(list(text));
 const strings = dictionary(text);

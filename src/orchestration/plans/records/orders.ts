@@ -12,11 +12,19 @@ import {
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import { withCallerKey } from '../orders/caller-key.ts';
-import { outcomes, withdrawnResult } from '../orders/order.ts';
-import type { Order, OrderResult } from '../orders/order.ts';
+import {
+  withCallerKey,
+  outcomes,
+  withdrawnResult,
+  jsonData,
+  integerFromOne,
+  integerFromZero,
+  readJson,
+  encodeValidated,
+  type Order,
+  type OrderResult,
+} from '../model/index.ts';
 import { catalogValues } from './catalog-values.ts';
-import { jsonData, integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { signedStep } from './signed-plans.ts';
 import { work } from './work.ts';
 

@@ -11,10 +11,8 @@
 import { shortened } from '../../../lib/values/index.ts';
 import { list, object, segment, text } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import { isOk, type Outcome } from '../orders/order.ts';
-import type { Plan, StepResult } from '../plan.ts';
+import { isOk, integerFromZero, readJson, type Outcome, type Plan, type StepResult } from '../model/index.ts';
 import { compressed, compressedLengthMax, decompressed, uncompressedBytesMax } from './compression.ts';
-import { integerFromZero, readJson } from './json.ts';
 
 export interface OutcomeTable {
   readonly tableRows: string;

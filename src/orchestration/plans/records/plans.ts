@@ -19,14 +19,21 @@ import {
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
 import type { Problem, RecordReadResult, Schema } from '../../../protocol/schemas/index.ts';
-import { stepsReferredToBy } from '../loops.ts';
-import type { Plan, PlanRun, Step } from '../plan.ts';
-import type { RebootWork } from '../orders/work.ts';
-import { jsonText } from '../parameters/parameter-values.ts';
+import {
+  stepsReferredToBy,
+  jsonText,
+  integerFromOne,
+  integerFromZero,
+  readJson,
+  encodeValidated,
+  type Plan,
+  type PlanRun,
+  type Step,
+  type RebootWork,
+} from '../model/index.ts';
 import { uncompressedBytesMax } from './compression.ts';
 import { fromStoredPlan, toStoredPlan } from './conditions.ts';
 import { inEnvelope, largeRuns, openEnvelope } from './envelope.ts';
-import { integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
 import { withoutListedOrder } from './listed-order.ts';
 import { tableLengthMax } from './outcome-table.ts';
 import { runPublication } from './publications.ts';

@@ -20,9 +20,17 @@ import {
 } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
 import { requestBytesMax } from '../../../protocol/scopes/index.ts';
-import { requestRefusalReasons } from '../published/publication.ts';
-import type { PlanRequest, Publication, RequestAnswer } from '../published/publication.ts';
-import { jsonData, integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
+import {
+  requestRefusalReasons,
+  jsonData,
+  integerFromOne,
+  integerFromZero,
+  readJson,
+  encodeValidated,
+  type PlanRequest,
+  type Publication,
+  type RequestAnswer,
+} from '../model/index.ts';
 import { planSignature } from './signed-plans.ts';
 import { storedPlanFields } from './stored-plans.ts';
 

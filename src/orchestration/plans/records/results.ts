@@ -17,12 +17,19 @@ import {
   text,
 } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import { parseStepName } from '../loops.ts';
-import { outcomes } from '../orders/order.ts';
-import type { Plan, PlanResult, PlanRun, StepResult } from '../plan.ts';
+import {
+  parseStepName,
+  outcomes,
+  encodeValidated,
+  integerFromZero,
+  readJson,
+  type Plan,
+  type PlanResult,
+  type PlanRun,
+  type StepResult,
+} from '../model/index.ts';
 import { compressed, decompressed, uncompressedBytesMax } from './compression.ts';
 import { markedIfCut } from './cut-results.ts';
-import { encodeValidated, integerFromZero, readJson } from './json.ts';
 import { fromOutcomeTable, toOutcomeTable, type OutcomeTable } from './outcome-table.ts';
 import { upgradePlanResult } from './upgrade-results.ts';
 

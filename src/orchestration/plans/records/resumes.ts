@@ -9,7 +9,7 @@
  *     in memory:  { run, done: { web: ['web1'] }, changed: ['web'], due: { web: ['web2'] } }
  *     stored:     { run, done: { web: ['web1'], '/changed': ['web'], '/due/web': ['web2'] } }
  */
-import type { Resumes } from '../plan.ts';
+import type { Resumes } from '../model/index.ts';
 
 const changedName = '/changed';
 const duePrefix = '/due/';

@@ -12,8 +12,15 @@ import {
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import type { ScheduleTiming, Schedule, ScheduleState } from '../published/schedule.ts';
-import { integerFromOne, integerFromZero, readJson, encodeValidated } from './json.ts';
+import {
+  integerFromOne,
+  integerFromZero,
+  readJson,
+  encodeValidated,
+  type ScheduleTiming,
+  type Schedule,
+  type ScheduleState,
+} from '../model/index.ts';
 import { storedPlanFields } from './stored-plans.ts';
 
 export const scheduleSchema = strictObject({

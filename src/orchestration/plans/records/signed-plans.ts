@@ -1,11 +1,9 @@
 /** The JSON of signed plans, and of the references to them. */
 import { dictionary, list, segment, strictObject, text, yesOrNo } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import type { SignedPlan } from '../published/signed-plan.ts';
-import { jsonData, integerFromZero, readJson } from './json.ts';
+import { jsonData, integerFromZero, readJson, type SignedPlan, type SignedText } from '../model/index.ts';
 import { storedPlanFields } from './stored-plans.ts';
 import { packageFields, signedText } from './work.ts';
-import type { SignedText } from '../orders/signed-text.ts';
 
 /** Where a signed plan is stored, and the secret that decrypts it. */
 const place = strictObject({ ...packageFields, secret: text });

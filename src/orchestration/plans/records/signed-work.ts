@@ -14,11 +14,17 @@ import {
   text,
 } from '../../../protocol/schemas/index.ts';
 import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
-import { jsonText } from '../parameters/parameter-values.ts';
-import type { PackageFacts, Sent, StoredPackage, Work } from '../orders/work.ts';
-import { integerFromZero, readJson } from './json.ts';
+import {
+  jsonText,
+  integerFromZero,
+  readJson,
+  type PackageFacts,
+  type Sent,
+  type StoredPackage,
+  type Work,
+  type SignedWork,
+} from '../model/index.ts';
 import { packageFields, storedPackage, taskParameters, work } from './work.ts';
-import type { SignedWork } from '../orders/signed-text.ts';
 
 /** The statement that an operator signs: these nodes may carry out this work, until this cluster time. */
 const signedWork = strictObject({

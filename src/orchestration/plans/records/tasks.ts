@@ -9,8 +9,7 @@ import {
   text,
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
-import { taskInputs } from '../orders/work.ts';
-import { exactJsonData } from './json.ts';
+import { taskInputs, exactJsonData } from '../model/index.ts';
 
 const optionalStrings = optional(list(text));
 const description = optional(text);

@@ -4,11 +4,18 @@
  * A stored result can lack fields: its format had none yet. Some facts then show only in its causes. The
  * sentences here belong to those formats, and must not follow `engine/words.ts`.
  */
-import { workedTargets } from '../engine/recompare.ts';
-import { isLimited } from '../engine/rules.ts';
-import { isLoop, withIterations, type OuterStep } from '../loops.ts';
-import type { Outcome } from '../orders/order.ts';
-import type { PlanResult, PlanRun, Step, StepResult } from '../plan.ts';
+import {
+  workedTargets,
+  isLimited,
+  isLoop,
+  withIterations,
+  type OuterStep,
+  type Outcome,
+  type PlanResult,
+  type PlanRun,
+  type Step,
+  type StepResult,
+} from '../model/index.ts';
 import { lacksComparedTargets } from './cut-results.ts';
 
 const restorePrefix = 'cancelled by a restore: ';

@@ -26,9 +26,6 @@ import {
   isFileOwner,
   isNodePath,
   lastPathSegment,
-} from '../orders/file-work.ts';
-import type { FileWork } from '../orders/file-work.ts';
-import {
   isClassName,
   isClassParameter,
   isEnvironment,
@@ -40,10 +37,16 @@ import {
   isTaskParameter,
   isUserName,
   isVariableName,
-} from '../orders/names.ts';
-import { taskInputs } from '../orders/work.ts';
-import type { CatalogSection, ClassSection, Work } from '../orders/work.ts';
-import { jsonData, exactJsonData, integerFromOne, integerFromZero } from './json.ts';
+  taskInputs,
+  jsonData,
+  exactJsonData,
+  integerFromOne,
+  integerFromZero,
+  type FileWork,
+  type CatalogSection,
+  type ClassSection,
+  type Work,
+} from '../model/index.ts';
 
 /** A dictionary whose names follow a rule. `problem` gets the first wrong name, in quotes. */
 const dictionaryWithNames = <T>(

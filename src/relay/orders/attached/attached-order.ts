@@ -9,8 +9,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { isOk } from '../../../orchestration/plans/index.ts';
-import type { OrderResult } from '../../../orchestration/plans/index.ts';
+import { isOk, type OrderResult } from '../../../orchestration/plans/model/index.ts';
 import {
   Channel,
   expectNote,

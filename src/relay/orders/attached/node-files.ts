@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { amountOfBytes } from '../../../lib/text/index.ts';
-import type { FileContent, OrderResult, Placement } from '../../../orchestration/plans/index.ts';
+import type { FileContent, OrderResult, Placement } from '../../../orchestration/plans/model/index.ts';
 import {
   checkNoMounts,
   treeContentOf,

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, normalize } from 'node:path';
-import type { Placement } from '../../../orchestration/plans/index.ts';
+import type { Placement } from '../../../orchestration/plans/model/index.ts';
 import { readFileIfThere } from '../task.ts';
 
 /** A record whose directory is missing is removed only at this age: a parallel upload may be about to create the directory. */

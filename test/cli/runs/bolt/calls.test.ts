@@ -6,14 +6,9 @@ import process from 'node:process';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { CommandClient } from '../../../../src/cli/index.ts';
 import type { Client } from '../../../../src/client/index.ts';
-import {
-  jsonText,
-  nodeRecordKey,
-  orderResultKey,
-  readNodeRecord,
-  readTaskJson,
-} from '../../../../src/orchestration/plans/index.ts';
-import type { NodeRecord } from '../../../../src/orchestration/plans/index.ts';
+import { jsonText, readTaskJson, type NodeRecord } from '../../../../src/orchestration/plans/model/index.ts';
+import { nodeRecordKey, orderResultKey } from '../../../../src/protocol/keys/index.ts';
+import { readNodeRecord } from '../../../../src/orchestration/plans/records/index.ts';
 import { encryptCatalog } from '../../../support/catalog-encryption.ts';
 import { Node } from '../../../relay/support/orders.ts';
 import { Site } from '../../../relay/support/site.ts';

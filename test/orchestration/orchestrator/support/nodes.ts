@@ -1,10 +1,7 @@
 /** Nodes that carry out their orders, over one connection of an agent. */
-import {
-  orderResultKey,
-  parsePlanOrOrderKey,
-  writeOrderResult,
-  type OrderResult,
-} from '../../../../src/orchestration/plans/index.ts';
+import { orderResultKey, parsePlanOrOrderKey } from '../../../../src/protocol/keys/index.ts';
+import { writeOrderResult } from '../../../../src/orchestration/plans/records/index.ts';
+import type { OrderResult } from '../../../../src/orchestration/plans/model/index.ts';
 import type { Future, Operation } from '../../../../src/protocol/index.ts';
 import { resolveOperation, type Agent } from '../../../store/server/support/server-cluster.ts';
 

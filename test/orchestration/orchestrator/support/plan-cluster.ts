@@ -2,14 +2,9 @@
 import { expect } from 'vitest';
 import type { RerunSummary } from '../../../../src/orchestration/orchestrator/index.ts';
 import type { RunLimits } from '../../../../src/orchestration/orchestrator/run-limits.ts';
-import {
-  planResultKey,
-  planRunKey,
-  readPlanResult,
-  writePlanRun,
-  type PlanResult,
-  type PlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
+import { planResultKey, planRunKey } from '../../../../src/protocol/keys/index.ts';
+import { readPlanResult, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
+import type { PlanResult, PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
 import type { Operation } from '../../../../src/protocol/index.ts';
 import { encodeAuthor, type PolicyDocument } from '../../../../src/protocol/scopes/index.ts';
 import { resolveOperation, ServerCluster, type Agent } from '../../../store/server/support/server-cluster.ts';

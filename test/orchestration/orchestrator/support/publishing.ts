@@ -7,11 +7,11 @@ import type {
   StoreClient,
 } from '../../../../src/orchestration/operations/index.ts';
 import type { RunLimits } from '../../../../src/orchestration/orchestrator/run-limits.ts';
-import { nodeRecordKey, readPlanRun, writeNodeRecord } from '../../../../src/orchestration/plans/index.ts';
-import type { PlanRun } from '../../../../src/orchestration/plans/index.ts';
+import { nodeRecordKey, parsePlanKey } from '../../../../src/protocol/keys/index.ts';
+import { readPlanRun, writeNodeRecord } from '../../../../src/orchestration/plans/records/index.ts';
+import type { PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
 import { FuturestoreError } from '../../../../src/protocol/index.ts';
 import type { AnswerBody, Future, RequestBody } from '../../../../src/protocol/index.ts';
-import { parsePlanKey } from '../../../../src/protocol/keys/index.ts';
 import {
   canonicalJson,
   compilePolicies,

@@ -7,13 +7,9 @@ import {
   startPlan,
 } from '../../../../src/orchestration/operations/index.ts';
 import type { RunAddress } from '../../../../src/orchestration/operations/index.ts';
-import {
-  approvalKey,
-  confirmationWrite,
-  orderResultKey,
-  parsePlanOrOrderKey,
-  writeOrderResult,
-} from '../../../../src/orchestration/plans/index.ts';
+import { approvalKey, orderResultKey, parsePlanOrOrderKey } from '../../../../src/protocol/keys/index.ts';
+import { confirmationWrite } from '../../../../src/orchestration/plans/model/index.ts';
+import { writeOrderResult } from '../../../../src/orchestration/plans/records/index.ts';
 import { resolveOperation } from '../../../store/server/support/server-cluster.ts';
 import { textOf } from './plan-cluster.ts';
 import { PublishingCluster } from './publishing.ts';

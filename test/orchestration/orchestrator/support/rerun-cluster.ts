@@ -7,12 +7,9 @@ import {
   reportReruns,
   type OperationContext,
 } from '../../../../src/orchestration/operations/index.ts';
-import {
-  compilePlan,
-  readNodeRecord,
-  writePlanRun,
-  type PlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
+import { compilePlan } from '../../../../src/orchestration/plans/language/index.ts';
+import { readNodeRecord, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
+import type { PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
 import type { NodeReport } from '../../../../src/orchestration/reruns/index.ts';
 import type { Source } from '../../../../src/orchestration/reruns/records.ts';
 import type { Future, Operation } from '../../../../src/protocol/index.ts';

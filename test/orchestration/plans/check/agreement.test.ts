@@ -1,12 +1,8 @@
 /** The check plays folded plans, and not in every order. It must find the same as the engine in all runs of the whole plan. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import {
-  isLoop,
-  sharedNameOf,
-  soundnessOfPlan,
-  type Plan,
-} from '../../../../src/orchestration/plans/index.ts';
+import { isLoop, sharedNameOf, type Plan } from '../../../../src/orchestration/plans/model/index.ts';
+import { soundnessOfPlan } from '../../../../src/orchestration/plans/analysis/index.ts';
 import { withLoop } from '../support/small-loops.ts';
 import { smallPlans } from '../support/small-plans.ts';
 import { everyRun } from './support/every-run.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readCatalog } from '../../../../src/orchestration/plans/index.ts';
+import { readCatalog } from '../../../../src/orchestration/plans/records/index.ts';
 
 type Written = readonly [container: string, name: string, parameters?: object];
 

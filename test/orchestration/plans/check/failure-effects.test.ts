@@ -2,13 +2,9 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { runPreview } from '../../../../src/orchestration/operations/index.ts';
-import {
-  failureEffects,
-  resumedRun,
-  type Plan,
-  type PlanRun,
-  type Step,
-} from '../../../../src/orchestration/plans/index.ts';
+import { failureEffects } from '../../../../src/orchestration/plans/analysis/index.ts';
+import { resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import type { Plan, PlanRun, Step } from '../../../../src/orchestration/plans/model/index.ts';
 import { seedOr, shortOrLong } from '../../../support/length.ts';
 import { ModelRun } from '../engine/support/model.ts';
 import { plan as planOf, step as stepOf } from '../support/small-plans.ts';

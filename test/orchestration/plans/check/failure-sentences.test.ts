@@ -1,6 +1,8 @@
 /** What "If a step fails" says about plans that need one particular rule. Each sentence is also compared with runs of the engine. */
 import { expect, test } from 'vitest';
-import { failureEffects, resumedRun, type PlanRun } from '../../../../src/orchestration/plans/index.ts';
+import { failureEffects } from '../../../../src/orchestration/plans/analysis/index.ts';
+import { resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import type { PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
 import { loop, planText, step, subPlan } from '../loops/support.ts';
 import { compiledDespiteHazards } from '../support/despite-hazards.ts';
 import { compareAll } from './support/failure-claims.ts';

@@ -1,7 +1,7 @@
 /** Plans for which only an unusual choice of failing nodes or steps shows what a failure does. */
 import { expect, test } from 'vitest';
 import { runPreview } from '../../../../src/orchestration/operations/index.ts';
-import type { PlanRun, Step } from '../../../../src/orchestration/plans/index.ts';
+import type { PlanRun, Step } from '../../../../src/orchestration/plans/model/index.ts';
 import { loop, planText, Rollout, runOf, step, subPlan } from '../loops/support.ts';
 
 const effectOf = (run: PlanRun, failed: string): string | undefined =>

@@ -1,11 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import {
-  soundnessOfPlan,
-  withExistingValues,
-  type CatalogValues,
-  type Step,
-} from '../../../../src/orchestration/plans/index.ts';
+import { soundnessOfPlan, withExistingValues } from '../../../../src/orchestration/plans/analysis/index.ts';
+import type { CatalogValues, Step } from '../../../../src/orchestration/plans/model/index.ts';
 import { everyRun } from './support/every-run.ts';
 import { knownValues } from './support/known-values.ts';
 import { plan, step } from '../support/small-plans.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { arrangedNet, planNet } from '../../../../src/orchestration/plans/index.ts';
-import type { Plan } from '../../../../src/orchestration/plans/index.ts';
+import { arrangedNet, planNet } from '../../../../src/orchestration/plans/analysis/index.ts';
+import type { Plan } from '../../../../src/orchestration/plans/model/index.ts';
 import { plan, step } from '../support/small-plans.ts';
 
 const positionsOf = (of: Plan) => {

@@ -1,7 +1,13 @@
 /** All ends that a plan can come to: by its net, and by the engine. An end says for each step how each target has ended. */
 import { enabledTransitions, fire, incidenceOfNet } from '../../../../src/orchestration/nets/index.ts';
-import { decide, planView } from '../../../../src/orchestration/plans/index.ts';
-import type { OrderFacts, Plan, PlanNet, RunFacts } from '../../../../src/orchestration/plans/index.ts';
+import {
+  decide,
+  planView,
+  type OrderFacts,
+  type RunFacts,
+} from '../../../../src/orchestration/plans/engine/index.ts';
+import type { Plan } from '../../../../src/orchestration/plans/model/index.ts';
+import type { PlanNet } from '../../../../src/orchestration/plans/analysis/index.ts';
 import { finishedOrder, offeredOrder } from '../../../support/order-facts.ts';
 
 type End = Readonly<Record<string, string>>;

@@ -1,6 +1,11 @@
 import { expect, test } from 'vitest';
-import { decide, netOfRun, planView } from '../../../../src/orchestration/plans/index.ts';
-import type { OrderFacts, RunFacts } from '../../../../src/orchestration/plans/index.ts';
+import {
+  decide,
+  planView,
+  type OrderFacts,
+  type RunFacts,
+} from '../../../../src/orchestration/plans/engine/index.ts';
+import { netOfRun } from '../../../../src/orchestration/plans/analysis/index.ts';
 import { plan, step } from '../support/small-plans.ts';
 import { finishedOrder, offeredOrder } from '../../../support/order-facts.ts';
 

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { planNet } from '../../../../src/orchestration/plans/index.ts';
-import type { Plan } from '../../../../src/orchestration/plans/index.ts';
+import { planNet } from '../../../../src/orchestration/plans/analysis/index.ts';
+import type { Plan } from '../../../../src/orchestration/plans/model/index.ts';
 import { endsOfEngine, endsOfNet } from './ends.ts';
 import { withLoop } from '../support/small-loops.ts';
 import { plan, smallPlans, step } from '../support/small-plans.ts';

@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import {
   decide,
   HalfWayMarks,
-  readPlanResult,
   stoppedForHalfWayNodes,
   stoppedResult,
   takingFirst,
-  writePlanResult,
-} from '../../../../src/orchestration/plans/index.ts';
-import type { RunFacts, Step } from '../../../../src/orchestration/plans/index.ts';
+  type RunFacts,
+} from '../../../../src/orchestration/plans/engine/index.ts';
+import { readPlanResult, writePlanResult } from '../../../../src/orchestration/plans/records/index.ts';
+import type { Step } from '../../../../src/orchestration/plans/model/index.ts';
 import { planOf, runOf, stepOf } from './support/plans.ts';
 
 const nodes = Array.from({ length: 5000 }, (_, at) => `web${at}.frankfurt.example.com`);

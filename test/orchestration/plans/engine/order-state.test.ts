@@ -1,10 +1,7 @@
 import { expect, test } from 'vitest';
-import {
-  orderStateOf,
-  writeOrderResult,
-  type OrderResult,
-  type OrderState,
-} from '../../../../src/orchestration/plans/index.ts';
+import { orderStateOf, type OrderState } from '../../../../src/orchestration/plans/engine/index.ts';
+import { writeOrderResult } from '../../../../src/orchestration/plans/records/index.ts';
+import type { OrderResult } from '../../../../src/orchestration/plans/model/index.ts';
 import { future } from '../../../dashboard/support/fake-facts.ts';
 
 const stateOf = (fields: Partial<OrderResult>): OrderState => {

@@ -1,19 +1,20 @@
 /** A resumed run continues the earlier one, so its conditions see what has happened in both. */
 import { describe, expect, test } from 'vitest';
+import { cancelledResult, resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
 import {
-  cancelledResult,
   readPlanResult,
   readPlanRun,
   readResultOfRun,
-  resumedRun,
   writePlanResult,
   writePlanRun,
-  type Condition,
-  type OrderResult,
-  type PlanResult,
-  type PlanRun,
-  type Step,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/records/index.ts';
+import type {
+  Condition,
+  OrderResult,
+  PlanResult,
+  PlanRun,
+  Step,
+} from '../../../../src/orchestration/plans/model/index.ts';
 import { ModelRun } from './support/model.ts';
 import { planOf, runOf, stepOf, work } from './support/plans.ts';
 import { finishedOrder, unclaimedOrder } from '../../../support/order-facts.ts';

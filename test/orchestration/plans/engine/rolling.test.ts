@@ -2,8 +2,15 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { checkedMembersMax } from '../../../../src/orchestration/plans/engine/rolling.ts';
-import { decide, patchTask, planOfWork, planView } from '../../../../src/orchestration/plans/index.ts';
-import type { OrderFacts, PlanResult, RunFacts, Step } from '../../../../src/orchestration/plans/index.ts';
+import {
+  decide,
+  planOfWork,
+  planView,
+  type OrderFacts,
+  type RunFacts,
+} from '../../../../src/orchestration/plans/engine/index.ts';
+import { patchTask } from '../../../../src/orchestration/plans/records/index.ts';
+import type { PlanResult, Step } from '../../../../src/orchestration/plans/model/index.ts';
 import { shortOrLong } from '../../../support/length.ts';
 import { minuteMs, planOf, runOf, stepOf, work } from './support/plans.ts';
 import { finishedOrder, offeredOrder, unclaimedOrder } from '../../../support/order-facts.ts';

@@ -1,6 +1,7 @@
 /** The rules of a run: what starts when, and what is reported for the rest. */
 import { describe, expect, test } from 'vitest';
-import { cancelledResult, resumedRun, type PlanRun } from '../../../../src/orchestration/plans/index.ts';
+import { cancelledResult, resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import type { PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
 import { ModelRun } from './support/model.ts';
 import { approvalOf, minuteMs, planOf, runOf, stepOf, work } from './support/plans.ts';
 import { start, stepIn, targetOf } from './support/views.ts';

@@ -6,19 +6,25 @@ import {
   orderResultKey,
   planResultKey,
   planRunKey,
+  parsePlanOrOrderKey,
+} from '../../../../src/protocol/keys/index.ts';
+import {
   planView,
   readRunFacts,
   RunRecords,
-  parsePlanOrOrderKey,
+  type OrderFacts,
+} from '../../../../src/orchestration/plans/engine/index.ts';
+import {
   withdrawnResult,
+  type Order,
+  type OrderResult,
+} from '../../../../src/orchestration/plans/model/index.ts';
+import {
   writeOrder,
   writeOrderResult,
   writePlanResult,
   writePlanRun,
-  type Order,
-  type OrderFacts,
-  type OrderResult,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/records/index.ts';
 import { orchestratorName } from '../../../../src/protocol/events/index.ts';
 import type { Future } from '../../../../src/protocol/index.ts';
 import { approvalOf, planOf, runOf, stepOf, work } from './support/plans.ts';

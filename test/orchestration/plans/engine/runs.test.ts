@@ -4,14 +4,16 @@ import { expect } from 'vitest';
 import {
   cancelledResult,
   decide,
-  isOk,
-  orderKey,
   planView,
   type OrderFacts,
+} from '../../../../src/orchestration/plans/engine/index.ts';
+import {
+  isOk,
   type Plan,
   type Step,
   type TargetView,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/model/index.ts';
+import { orderKey } from '../../../../src/protocol/keys/index.ts';
 import { isRecoveryStep } from '../../../../src/orchestration/plans/engine/rules.ts';
 import { runs } from '../../waits/support/runs.ts';
 import { events, happen } from './support/events.ts';

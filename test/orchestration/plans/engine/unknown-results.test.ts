@@ -1,11 +1,7 @@
 /** A step that an option of the run keeps from running decides no comparison, and supplies no value. */
 import { describe, expect, test } from 'vitest';
-import {
-  planView,
-  unknownResultProblem,
-  type PlanRun,
-  type Step,
-} from '../../../../src/orchestration/plans/index.ts';
+import { planView, unknownResultProblem } from '../../../../src/orchestration/plans/engine/index.ts';
+import type { PlanRun, Step } from '../../../../src/orchestration/plans/model/index.ts';
 import { finishedOrder } from '../../../support/order-facts.ts';
 import { ModelRun } from './support/model.ts';
 import { planOf, runOf, stepOf } from './support/plans.ts';

@@ -1,6 +1,7 @@
 /** Runs with a maintenance window. */
 import { describe, expect, test } from 'vitest';
-import { planView, resumedRun, type Step } from '../../../../src/orchestration/plans/index.ts';
+import { planView, resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import type { Step } from '../../../../src/orchestration/plans/model/index.ts';
 import { ModelRun } from './support/model.ts';
 import { approvalOf, minuteMs, planOf, runOf, stepOf, work } from './support/plans.ts';
 import { stepIn } from './support/views.ts';

@@ -1,14 +1,13 @@
 /** The map form of `approve`, and how its rule is shown and stored. */
 import { expect, test } from 'vitest';
+import { compilePlan, nodesWithoutCluster } from '../../../../src/orchestration/plans/language/index.ts';
+import { planNet } from '../../../../src/orchestration/plans/analysis/index.ts';
 import {
-  compilePlan,
-  nodesWithoutCluster,
-  planNet,
   planProblemText,
   approvalRuleOf,
   workText,
-} from '../../../../src/orchestration/plans/index.ts';
-import type { Plan } from '../../../../src/orchestration/plans/index.ts';
+  type Plan,
+} from '../../../../src/orchestration/plans/model/index.ts';
 
 const compiled = (steps: string): Plan | string => {
   const texts: Record<string, string> = {

@@ -1,11 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { compilePlan, planOfWork, planProblemText } from '../../../../src/orchestration/plans/index.ts';
-import type {
-  KnownNode,
-  NodeRecord,
-  ParameterValue,
-  Plan,
-} from '../../../../src/orchestration/plans/index.ts';
+import { compilePlan } from '../../../../src/orchestration/plans/language/index.ts';
+import { planOfWork } from '../../../../src/orchestration/plans/engine/index.ts';
+import {
+  planProblemText,
+  type KnownNode,
+  type NodeRecord,
+  type ParameterValue,
+  type Plan,
+} from '../../../../src/orchestration/plans/model/index.ts';
 import { ModelRun } from '../engine/support/model.ts';
 
 const nodeRecord = (variables: Record<string, string>): NodeRecord => ({

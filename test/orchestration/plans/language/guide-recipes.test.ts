@@ -1,11 +1,8 @@
 /** The recipes of the plans guide, taken from its text and judged by what the nodes did. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import {
-  nodesWithoutCluster,
-  type KnownNode,
-  type PlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
+import { nodesWithoutCluster } from '../../../../src/orchestration/plans/language/index.ts';
+import type { KnownNode, PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
 import { compiledPlan, StandInSite } from './support/stand-in-site.ts';
 
 const root = new URL('../../../../', import.meta.url);

@@ -1,12 +1,8 @@
 /** What lockstep, the default, promises, with the real compiler, stored form and engine. */
 import { describe, expect, test } from 'vitest';
-import {
-  planProblemText,
-  planView,
-  readPlanRun,
-  resumedRun,
-  writePlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
+import { planProblemText } from '../../../../src/orchestration/plans/model/index.ts';
+import { planView, resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import { readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
 import { ModelRun } from '../engine/support/model.ts';
 import { accepted, approval, compiled, planText, step } from './support/written-plans.ts';
 

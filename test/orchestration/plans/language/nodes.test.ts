@@ -2,10 +2,10 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   nodesWithoutCluster,
-  publishedFacts,
   selectNodes,
-} from '../../../../src/orchestration/plans/index.ts';
-import type { SelectorData, KnownNode } from '../../../../src/orchestration/plans/index.ts';
+  type SelectorData,
+} from '../../../../src/orchestration/plans/language/index.ts';
+import { publishedFacts, type KnownNode } from '../../../../src/orchestration/plans/model/index.ts';
 
 const node = (
   name: string,

@@ -1,6 +1,10 @@
 import { expect, test } from 'vitest';
-import { compilePlan, stepText } from '../../../../src/orchestration/plans/index.ts';
-import type { KnownNode, NodeRecord, PlanSources } from '../../../../src/orchestration/plans/index.ts';
+import { compilePlan, type PlanSources } from '../../../../src/orchestration/plans/language/index.ts';
+import {
+  stepText,
+  type KnownNode,
+  type NodeRecord,
+} from '../../../../src/orchestration/plans/model/index.ts';
 
 const sum = 'a'.repeat(64);
 

@@ -1,6 +1,6 @@
 /** A plan that goes wrong after a failure is refused. The engine shows that a stored copy does go wrong, and that the remedy puts it right. */
 import { describe, expect, test } from 'vitest';
-import type { PlanRun } from '../../../../src/orchestration/plans/index.ts';
+import type { PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
 import { hazardsOf } from './support/hazards.ts';
 import { compiledPlan, StandInSite, type PlanTexts } from './support/stand-in-site.ts';
 

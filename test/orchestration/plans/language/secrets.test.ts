@@ -1,7 +1,11 @@
 /** A plan's secret reaches a task encrypted, and is stored nowhere as text. */
 import { expect, test } from 'vitest';
-import { compilePlan, knownTaskOf } from '../../../../src/orchestration/plans/index.ts';
-import type { CompiledPlan, PlanSources } from '../../../../src/orchestration/plans/index.ts';
+import {
+  compilePlan,
+  type CompiledPlan,
+  type PlanSources,
+} from '../../../../src/orchestration/plans/language/index.ts';
+import { knownTaskOf } from '../../../../src/orchestration/plans/records/index.ts';
 
 const sum = 'a'.repeat(64);
 const task = 'task: shop::set, targets: web1';

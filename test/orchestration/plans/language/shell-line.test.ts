@@ -5,8 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
-import { compilePlan, nodesWithoutCluster } from '../../../../src/orchestration/plans/index.ts';
-import type { CompiledPlan } from '../../../../src/orchestration/plans/index.ts';
+import {
+  compilePlan,
+  nodesWithoutCluster,
+  type CompiledPlan,
+} from '../../../../src/orchestration/plans/language/index.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-shell-'));
 // So that a pattern has something to expand to.

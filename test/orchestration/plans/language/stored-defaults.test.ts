@@ -6,12 +6,14 @@ import {
   compilePlan,
   defaultsGained,
   filesAsWritten,
-  planProblemText,
   storedSources,
   withDefaults,
+} from '../../../../src/orchestration/plans/language/index.ts';
+import {
+  planProblemText,
   type Plan,
   type StoredPlan,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/model/index.ts';
 import { planText, step } from './support/written-plans.ts';
 
 const storedOf = (main: string, others: Readonly<Record<string, string>> = {}): StoredPlan => ({

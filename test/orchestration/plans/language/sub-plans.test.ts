@@ -1,15 +1,10 @@
 /** The compiler, the stored form and the engine together must do what a naive interpreter of nested plans does. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import {
-  planProblemText,
-  planView,
-  readPlanRun,
-  resumedRun,
-  writePlanRun,
-  type CompiledPlan,
-  type PlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
+import { planProblemText, type PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
+import { planView, resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import { readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
+import type { CompiledPlan } from '../../../../src/orchestration/plans/language/index.ts';
 import { shortOrLong } from '../../../support/length.ts';
 import { ModelRun } from '../engine/support/model.ts';
 import { compiledDespiteHazards } from '../support/despite-hazards.ts';

@@ -1,8 +1,12 @@
 /** A value means what was typed, or new text is refused. Stored text keeps its command. */
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
-import { compilePlan, nodesWithoutCluster } from '../../../../src/orchestration/plans/index.ts';
-import type { CompiledPlan, PlanContext } from '../../../../src/orchestration/plans/index.ts';
+import {
+  compilePlan,
+  nodesWithoutCluster,
+  type CompiledPlan,
+  type PlanContext,
+} from '../../../../src/orchestration/plans/language/index.ts';
 import { proved } from '../proof/support/proved.ts';
 
 const compiled = (plans: Readonly<Record<string, object>>, context: Partial<PlanContext>): CompiledPlan =>

@@ -1,13 +1,8 @@
 /** What a class gets for what somebody has written into a plan: the same, or the plan is refused. */
 import { describe, expect, test } from 'vitest';
-import {
-  compilePlan,
-  jsonText,
-  nodesWithoutCluster,
-  planProblemText,
-  readPlanRun,
-  writePlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
+import { compilePlan, nodesWithoutCluster } from '../../../../src/orchestration/plans/language/index.ts';
+import { jsonText, planProblemText } from '../../../../src/orchestration/plans/model/index.ts';
+import { readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
 import { manifestOf } from '../../../../src/orchestration/work/index.ts';
 
 type Files = Readonly<Record<string, string>>;

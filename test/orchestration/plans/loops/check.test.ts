@@ -2,18 +2,17 @@
 import { expect, test } from 'vitest';
 import { writePlan } from '../../../../src/cli/runs/plan-outline.ts';
 import { runPreview } from '../../../../src/orchestration/operations/index.ts';
+import { compilePlan, nodesWithoutCluster } from '../../../../src/orchestration/plans/language/index.ts';
 import {
-  compilePlan,
   keysOfPlan,
   netOfRun,
-  nodesWithoutCluster,
-  planView,
   soundnessOfPlan,
   stepsBlockableByKeptTurns,
   type KnownValues,
-  type Plan,
   type PlanSoundness,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/analysis/index.ts';
+import { planView } from '../../../../src/orchestration/plans/engine/index.ts';
+import type { Plan } from '../../../../src/orchestration/plans/model/index.ts';
 import { knownValues } from '../check/support/known-values.ts';
 import { loop, planText, runOf, started, step, subPlan } from './support.ts';
 

@@ -1,6 +1,6 @@
 /** A step does not fail for having waited behind its own run, as the drains on a controller do. */
 import { expect, test } from 'vitest';
-import { planView } from '../../../../src/orchestration/plans/index.ts';
+import { planView } from '../../../../src/orchestration/plans/engine/index.ts';
 import { loop, planText, Rollout, runOf, step, subPlan } from './support.ts';
 
 const minuteMs = 60_000;

@@ -2,14 +2,12 @@
 import { deflateRawSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../../src/protocol/index.ts';
+import { decide, planView, resumableRun } from '../../../../src/orchestration/plans/engine/index.ts';
 import {
-  decide,
-  planView,
   readPlanRun,
-  resumableRun,
   writePlanResult,
   writePlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/records/index.ts';
 import { future } from '../../../cli/support/command.ts';
 import { ModelRun } from '../engine/support/model.ts';
 import {

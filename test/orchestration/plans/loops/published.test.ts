@@ -1,8 +1,9 @@
 /** Published plans with loops and cleanups: what publishing proves, and that their runs keep it. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { proofLines, runPreview, withEnforcedApprovals } from '../../../../src/orchestration/plans/index.ts';
-import { bypassProblem } from '../../../../src/orchestration/plans/approvals/rule.ts';
+import { proofLines, withEnforcedApprovals } from '../../../../src/orchestration/plans/analysis/index.ts';
+import { runPreview } from '../../../../src/orchestration/plans/model/index.ts';
+import { bypassProblem } from '../../../../src/orchestration/plans/model/approvals/rule.ts';
 import { proved, word } from '../proof/support/proved.ts';
 import { drainAndUpdate, loop, planText, Rollout, runOf, step, subPlan } from './support.ts';
 

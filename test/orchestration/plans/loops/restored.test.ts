@@ -4,10 +4,10 @@ import {
   cancelledResult,
   restoredResult,
   resumeWarnings,
-  writePlanResult,
-  type PlanResult,
   type RunFacts,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/engine/index.ts';
+import { writePlanResult } from '../../../../src/orchestration/plans/records/index.ts';
+import type { PlanResult } from '../../../../src/orchestration/plans/model/index.ts';
 import { loop, planText, started, step, type Rollout } from './support.ts';
 
 const lockstep = 'lockstep: true';

@@ -1,7 +1,7 @@
 /** A resume says what it assumes of the nodes that were left half-way, and what work is left. */
 import { describe, expect, test } from 'vitest';
 import { remainingStepLine, remainingWork } from '../../../../src/orchestration/operations/index.ts';
-import { halfWayWarnings } from '../../../../src/orchestration/plans/index.ts';
+import { halfWayWarnings } from '../../../../src/orchestration/plans/engine/index.ts';
 import { loop, planText, Rollout, runOf, started, step, subPlan } from './support.ts';
 
 const lockstep = (...steps: readonly string[]): string => planText('lockstep: true', ...steps);

@@ -1,7 +1,7 @@
 /** Which nodes are half-way follows from the fields of a result. Only a result that was stored without them is read by its causes. */
 import { describe, expect, test } from 'vitest';
 import { halfWayAfter, loopEnds } from '../../../../src/orchestration/plans/engine/half-way.ts';
-import { type PlanResult, type StepResult } from '../../../../src/orchestration/plans/index.ts';
+import type { PlanResult, StepResult } from '../../../../src/orchestration/plans/model/index.ts';
 import { unclaimedOrder } from '../../../support/order-facts.ts';
 import { loop, planText, started, step, subPlan, type Rollout } from './support.ts';
 

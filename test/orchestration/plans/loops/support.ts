@@ -1,18 +1,18 @@
 /** Plans with loops and cleanups, run by the real compiler, stored forms and engine. An order is written `STEP NODE`, such as `web.drain@a lb`. */
+import { cancelledResult, resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import { compilePlan, type CompiledPlan } from '../../../../src/orchestration/plans/language/index.ts';
 import {
-  cancelledResult,
-  compilePlan,
   planProblemText,
-  readPlanRun,
-  readResultOfRun,
-  resumedRun,
-  writePlanResult,
-  writePlanRun,
-  type CompiledPlan,
   type Outcome,
   type PlanResult,
   type PlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/model/index.ts';
+import {
+  readPlanRun,
+  readResultOfRun,
+  writePlanResult,
+  writePlanRun,
+} from '../../../../src/orchestration/plans/records/index.ts';
 import { finishedOrder } from '../../../support/order-facts.ts';
 import { ModelRun } from '../engine/support/model.ts';
 

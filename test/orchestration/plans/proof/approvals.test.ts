@@ -1,6 +1,6 @@
 /** No value or failure leads around an approval of a published plan. */
 import { expect, test } from 'vitest';
-import { proofLines } from '../../../../src/orchestration/plans/index.ts';
+import { proofLines } from '../../../../src/orchestration/plans/analysis/index.ts';
 import { proved } from './support/proved.ts';
 
 const work = 'apply: shop, targets: web1';

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { rubyMatcher } from '../../../../src/orchestration/plans/language/ruby-regexp.ts';
-import { shapeOfPattern } from '../../../../src/orchestration/plans/proof/patterns.ts';
+import { rubyMatcher } from '../../../../src/orchestration/plans/model/types/ruby-regexp.ts';
+import { shapeOfPattern } from '../../../../src/orchestration/plans/analysis/proof/patterns.ts';
 import { shortOrLong } from '../../../support/length.ts';
 
 const letters = ['a', 'A', '1', '-', ';', '\n', 'é'];

@@ -1,6 +1,6 @@
 /** Where a requester's value may go in a published plan. */
 import { describe, expect, test } from 'vitest';
-import { proofLines } from '../../../../src/orchestration/plans/index.ts';
+import { proofLines } from '../../../../src/orchestration/plans/analysis/index.ts';
 import { proved, word } from './support/proved.ts';
 import type { Options } from './support/proved.ts';
 

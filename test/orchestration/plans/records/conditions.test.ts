@@ -3,8 +3,8 @@ import {
   readPlanRun,
   toStoredPlan,
   writePlanRun,
-  type Condition,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/records/index.ts';
+import type { Condition } from '../../../../src/orchestration/plans/model/index.ts';
 import { planOf, runOf, stepOf } from '../engine/support/plans.ts';
 
 /** The steps whose names start with `c` have `catchErrors`. The stored forms use only what older versions know. */

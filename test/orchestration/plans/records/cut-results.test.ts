@@ -9,16 +9,15 @@ import {
   withRun,
 } from '../../../../src/console/history/records.ts';
 import { halfWayAfter } from '../../../../src/orchestration/plans/engine/half-way.ts';
+import { lastStepOf, planView, resumableRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import { orchestratorName } from '../../../../src/protocol/events/index.ts';
+import { readResultOfRun, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
 import {
-  lastStepOf,
-  orchestratorName,
-  planView,
-  readResultOfRun,
-  resumableRun,
   toleratedText,
-  writePlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
-import type { Outcome, PlanResult, Step } from '../../../../src/orchestration/plans/index.ts';
+  type Outcome,
+  type PlanResult,
+  type Step,
+} from '../../../../src/orchestration/plans/model/index.ts';
 import { future } from '../../../cli/support/command.ts';
 import type { ModelRun } from '../engine/support/model.ts';
 import { stepOf } from '../engine/support/plans.ts';

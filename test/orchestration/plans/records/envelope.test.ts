@@ -1,8 +1,9 @@
 /** Every stored form of the envelope opens, and one with an unknown feature makes its run wait. */
 import { expect, test } from 'vitest';
-import { decide, readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/index.ts';
-import type { PlanRun, Step } from '../../../../src/orchestration/plans/index.ts';
-import { LongNumber } from '../../../../src/orchestration/plans/parameters/parameter-values.ts';
+import { decide } from '../../../../src/orchestration/plans/engine/index.ts';
+import { readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
+import type { PlanRun, Step } from '../../../../src/orchestration/plans/model/index.ts';
+import { LongNumber } from '../../../../src/orchestration/plans/model/parameters/parameter-values.ts';
 import { inEnvelope } from '../../../../src/orchestration/plans/records/envelope.ts';
 import { planOf, runOf, stepOf } from '../engine/support/plans.ts';
 

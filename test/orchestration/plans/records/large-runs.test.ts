@@ -6,11 +6,11 @@ import {
   readPlanResult,
   readPlanRun,
   resultSizeProblem,
-  resumedRun,
   writePlanResult,
   writePlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
-import type { Plan, PlanResult, StepResult } from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/records/index.ts';
+import { resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import type { Plan, PlanResult, StepResult } from '../../../../src/orchestration/plans/model/index.ts';
 import { compressed } from '../../../../src/orchestration/plans/records/compression.ts';
 import { limits } from '../../../../src/protocol/index.ts';
 import { planOf, runOf, stepOf } from '../engine/support/plans.ts';

@@ -4,8 +4,8 @@ import {
   readPlanRun,
   writePlanResult,
   writePlanRun,
-} from '../../../../src/orchestration/plans/index.ts';
-import type { PlanResult, PlanRun, Step } from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/records/index.ts';
+import type { PlanResult, PlanRun, Step } from '../../../../src/orchestration/plans/model/index.ts';
 
 const web: Step = {
   name: 'web',

@@ -4,9 +4,8 @@ import {
   readScheduleState,
   writeSchedule,
   writeScheduleState,
-  type Schedule,
-  type ScheduleState,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/records/index.ts';
+import type { Schedule, ScheduleState } from '../../../../src/orchestration/plans/model/index.ts';
 
 const schedule: Schedule = {
   plan: 'release',

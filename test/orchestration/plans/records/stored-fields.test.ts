@@ -12,7 +12,7 @@ import {
   type PlanRequest,
   type Schedule,
   type Step,
-} from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/model/index.ts';
 import { orderResultSchema, orderSchema } from '../../../../src/orchestration/plans/records/orders.ts';
 import { planRunSchema } from '../../../../src/orchestration/plans/records/plans.ts';
 import { planResultSchema } from '../../../../src/orchestration/plans/records/results.ts';

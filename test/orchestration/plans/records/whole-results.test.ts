@@ -3,15 +3,21 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   cancelledResult,
-  isOk,
   planView,
-  readResultOfRun,
   restoredResult,
-  resultSizeProblem,
   resumedRun,
+} from '../../../../src/orchestration/plans/engine/index.ts';
+import {
+  isOk,
+  type Plan,
+  type PlanResult,
+  type PlanView,
+} from '../../../../src/orchestration/plans/model/index.ts';
+import {
+  readResultOfRun,
+  resultSizeProblem,
   writePlanResult,
-} from '../../../../src/orchestration/plans/index.ts';
-import type { Plan, PlanResult, PlanView } from '../../../../src/orchestration/plans/index.ts';
+} from '../../../../src/orchestration/plans/records/index.ts';
 import { runs } from '../../waits/support/runs.ts';
 import { events, happen } from '../engine/support/events.ts';
 import { ModelRun } from '../engine/support/model.ts';

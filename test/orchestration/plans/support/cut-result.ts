@@ -1,4 +1,4 @@
-import type { PlanResult, StepResult } from '../../../../src/orchestration/plans/index.ts';
+import type { PlanResult, StepResult } from '../../../../src/orchestration/plans/model/index.ts';
 
 const cutStep = (step: StepResult): StepResult => {
   const { unchanged: _unchanged, unordered: _unordered, recompare = [], cause, ...kept } = step;

@@ -4,8 +4,8 @@ import {
   type CompiledPlan,
   type PlanContext,
   type PlanSources,
-} from '../../../../src/orchestration/plans/index.ts';
-import { withDefaults } from '../../../../src/orchestration/plans/published/stored-defaults.ts';
+} from '../../../../src/orchestration/plans/language/index.ts';
+import { withDefaults } from '../../../../src/orchestration/plans/language/stored-defaults.ts';
 
 /** Compiles the plan as a stored copy with today's defaults. `texts` are by name. */
 export const compiledDespiteHazards = (

@@ -1,7 +1,7 @@
 /** Small plans by chance, with a loop and cleanups. */
 import * as fc from 'fast-check';
-import type { Plan, Step } from '../../../../src/orchestration/plans/index.ts';
-import { withStepNames } from '../../../../src/orchestration/plans/listed-steps.ts';
+import type { Plan, Step } from '../../../../src/orchestration/plans/model/index.ts';
+import { withStepNames } from '../../../../src/orchestration/plans/model/listed-steps.ts';
 
 /** In the sub-plan, the target `a` stands for the loop's node, and any other for a balancer. */
 const iterationOf = (loop: string, node: string, { steps }: Plan): readonly Step[] =>

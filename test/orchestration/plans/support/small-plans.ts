@@ -1,6 +1,6 @@
 /** Small plans by chance, with everything that decides how a run proceeds. */
 import * as fc from 'fast-check';
-import type { Condition, Plan, Step } from '../../../../src/orchestration/plans/index.ts';
+import type { Condition, Plan, Step } from '../../../../src/orchestration/plans/model/index.ts';
 
 /** A step that only says what the test is about. */
 export const step = (name: string, targets: readonly string[], rest: Partial<Step> = {}): Step => ({

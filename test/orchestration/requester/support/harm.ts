@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { CommandWork, Work } from '../../../../src/orchestration/plans/index.ts';
+import type { CommandWork, Work } from '../../../../src/orchestration/plans/model/index.ts';
 
 const programs = `
 deploy() { for argument; do case $argument in --one | --two | --[12]) ;; -*) echo "HARM: deploy got the option $argument" >&2;; esac; done; }

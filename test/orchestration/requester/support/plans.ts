@@ -2,7 +2,7 @@
  * Plans that a careless publisher might write, and the values that a requester tries. No plan contains the word `evil`, names db1, or
  * passes an option to `deploy` that its type does not list. Steps whose names start with `after` stand below the approval.
  */
-import type { ParameterValue } from '../../../../src/orchestration/plans/index.ts';
+import type { ParameterValue } from '../../../../src/orchestration/plans/model/index.ts';
 import type { Random } from '../../../simulation/random.ts';
 
 export const types = [

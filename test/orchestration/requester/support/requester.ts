@@ -13,16 +13,16 @@ import {
 import type { OperationContext, RunAddress } from '../../../../src/orchestration/operations/index.ts';
 import {
   isOpenRequest,
-  nodeRecordKey,
-  planOfWork,
-  readOrder,
   workText,
-  writeNodeRecord,
-} from '../../../../src/orchestration/plans/index.ts';
-import type { Order, ParameterValue, PlanProof } from '../../../../src/orchestration/plans/index.ts';
+  type Order,
+  type ParameterValue,
+} from '../../../../src/orchestration/plans/model/index.ts';
+import { nodeRecordKey, parseOrderKey, parseRequestKey } from '../../../../src/protocol/keys/index.ts';
+import { planOfWork } from '../../../../src/orchestration/plans/engine/index.ts';
+import { readOrder, writeNodeRecord } from '../../../../src/orchestration/plans/records/index.ts';
+import type { PlanProof } from '../../../../src/orchestration/plans/analysis/index.ts';
 import { FuturestoreError, resolveTo } from '../../../../src/protocol/index.ts';
 import type { Operation } from '../../../../src/protocol/index.ts';
-import { parseOrderKey, parseRequestKey } from '../../../../src/protocol/keys/index.ts';
 import type { PolicyDocument, RuleDocument } from '../../../../src/protocol/scopes/index.ts';
 import type { Random } from '../../../simulation/random.ts';
 import { nodeNames, PublishingCluster, requesterPolicies } from '../../orchestrator/support/publishing.ts';

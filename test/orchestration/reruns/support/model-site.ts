@@ -1,6 +1,7 @@
 /** A site around the pure rules: a minimal store, Puppet runs that take ten seconds, and a PuppetDB service that answers each second. */
 import assert from 'node:assert/strict';
-import { autoRerunPlanName, readPlanRun, runHeartbeatMs } from '../../../../src/orchestration/plans/index.ts';
+import { autoRerunPlanName, runHeartbeatMs } from '../../../../src/orchestration/plans/model/index.ts';
+import { readPlanRun } from '../../../../src/orchestration/plans/records/index.ts';
 import { digestOf } from '../../../../src/orchestration/reruns/digests.ts';
 import {
   decideReruns,

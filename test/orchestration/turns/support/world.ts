@@ -6,8 +6,9 @@ import {
   turnStartOperations,
   turnMoveOperations,
 } from '../../../../src/orchestration/orchestrator/runs/turn-writes.ts';
-import { decide, orderKey } from '../../../../src/orchestration/plans/index.ts';
-import type { OrderFacts, PlanResult, RunFacts } from '../../../../src/orchestration/plans/index.ts';
+import { decide, type OrderFacts, type RunFacts } from '../../../../src/orchestration/plans/engine/index.ts';
+import { orderKey } from '../../../../src/protocol/keys/index.ts';
+import type { PlanResult } from '../../../../src/orchestration/plans/model/index.ts';
 import {
   holdersAndWaiters,
   nextToGrant,

@@ -5,7 +5,7 @@ export const approvalMutations: readonly Mutation[] = [
   {
     name: 'requester-approves',
     rule: 'The requester does not count as an approver.',
-    file: 'orchestration/plans/approvals/tally.ts',
+    file: 'orchestration/plans/engine/tally.ts',
     find: 'requester !== undefined && !rule.requesterMayAnswer',
     replace: 'requester !== undefined && rule.requesterMayAnswer',
     relays: true,
@@ -14,7 +14,7 @@ export const approvalMutations: readonly Mutation[] = [
   {
     name: 'anyone-approves',
     rule: 'Only the people whom the rule names count.',
-    file: 'orchestration/plans/approvals/tally.ts',
+    file: 'orchestration/plans/engine/tally.ts',
     find: 'rule.users.length + rule.roles.length === 0',
     replace: 'rule.users.length + rule.roles.length >= 0',
     relays: true,
@@ -23,7 +23,7 @@ export const approvalMutations: readonly Mutation[] = [
   {
     name: 'one-person-twice',
     rule: 'Each person counts once.',
-    file: 'orchestration/plans/approvals/tally.ts',
+    file: 'orchestration/plans/engine/tally.ts',
     find: 'personOf(one) === personOf(by));\n  if (same',
     replace: 'personOf(one) === by);\n  if (same',
     relays: true,
@@ -32,7 +32,7 @@ export const approvalMutations: readonly Mutation[] = [
   {
     name: 'answer-to-any-question',
     rule: 'An answer counts only for the question that it names.',
-    file: 'orchestration/plans/approvals/tally.ts',
+    file: 'orchestration/plans/engine/tally.ts',
     find: 'answer?.question !== question.id',
     replace: 'answer === undefined',
     relays: true,

@@ -76,7 +76,7 @@ export const orchestrationMutations: readonly Mutation[] = [
   {
     name: 'refused-and-approved',
     rule: 'The first answer to a question counts.',
-    file: 'orchestration/plans/approvals/answers.ts',
+    file: 'orchestration/plans/model/approvals/answers.ts',
     find: 'before === undefined ? { ifAbsent: true }',
     replace: 'before === undefined ? {}',
     relays: true,

@@ -2,7 +2,7 @@
  * Finds consecutive limited steps that read as if each node went through all of them before the next node starts. A step is limited if
  * `concurrency` or a turn lets only some of its nodes work at once. An `Item` is one entry in a list of steps.
  */
-import { concurrencyOf } from '../../engine/rules.ts';
+import { concurrencyOf } from '../../model/index.ts';
 import { failuresByItem } from '../lockstep.ts';
 import { isSkipped } from '../outline.ts';
 import type { Item } from '../outline.ts';

@@ -2,7 +2,7 @@
  * Guesses what a step is for from its words. To the engine, "check, drain, update" and "drain, update, enable" are the same plan, but only
  * one of them is safe if its first step is repeated. A guess decides only whether a plan is refused, and its author can overrule it.
  */
-import { workText } from '../../orders/work-text.ts';
+import { workText } from '../../model/index.ts';
 import { draftIn } from '../outline.ts';
 import { withInner, type Entry } from './entries.ts';
 

@@ -1,5 +1,5 @@
 /** Finds a rollback that runs when nothing has changed, a step that restores the wrong state, and a loop that is mistaken for a rollback. */
-import { isProgram } from '../../orders/work.ts';
+import { isProgram } from '../../model/index.ts';
 import { draftIn } from '../outline.ts';
 import { awaitedByItem } from './conditions.ts';
 import { isCleanup, isLoopEntry, isWork, repeatOf, shareNodes, withInner, type Entry } from './entries.ts';

@@ -1,6 +1,6 @@
 /** Random plans with comparisons, values, turns and reboots, whose steps often follow each other as in a plan file. */
 import * as fc from 'fast-check';
-import { isLoop, type Plan, type Step } from '../../../../../src/orchestration/plans/index.ts';
+import { isLoop, type Plan, type Step } from '../../../../../src/orchestration/plans/model/index.ts';
 import { withLoop } from '../../support/small-loops.ts';
 import { smallPlans } from '../../support/small-plans.ts';
 

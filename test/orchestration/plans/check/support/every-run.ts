@@ -5,12 +5,11 @@
 import {
   decide,
   planView,
-  type KnownValues,
   type OrderFacts,
-  type Outcome,
-  type Plan,
   type RunFacts,
-} from '../../../../../src/orchestration/plans/index.ts';
+} from '../../../../../src/orchestration/plans/engine/index.ts';
+import type { KnownValues } from '../../../../../src/orchestration/plans/analysis/index.ts';
+import type { Outcome, Plan } from '../../../../../src/orchestration/plans/model/index.ts';
 import { finishedOrder, offeredOrder, startedOrder } from '../../../../support/order-facts.ts';
 
 export interface EveryRun {

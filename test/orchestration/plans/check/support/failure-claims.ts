@@ -2,11 +2,11 @@
 import { expect } from 'vitest';
 import {
   isLoop,
-  settledTargets,
   sharedNameOf,
   type PlanRun,
   type Step,
-} from '../../../../../src/orchestration/plans/index.ts';
+} from '../../../../../src/orchestration/plans/model/index.ts';
+import { settledTargets } from '../../../../../src/orchestration/plans/engine/index.ts';
 import type { ModelRun } from '../../engine/support/model.ts';
 import { nodesOf, nodesThatRan, play, randomByName, stepsIn } from './played-run.ts';
 import type { Random, Success } from './played-run.ts';

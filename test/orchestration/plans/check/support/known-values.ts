@@ -1,5 +1,6 @@
 /** What catalogs wait for and publish, as short as a test wants to say it. */
-import type { CatalogValues, KnownValues } from '../../../../../src/orchestration/plans/index.ts';
+import type { CatalogValues } from '../../../../../src/orchestration/plans/model/index.ts';
+import type { KnownValues } from '../../../../../src/orchestration/plans/analysis/index.ts';
 
 interface Written {
   /** Keys; all of them are needed, or so many. */

@@ -1,13 +1,7 @@
 /** Plays a run on the real engine, in a random order in which some nodes are slow. A job is written `NODE/STEP`. */
-import {
-  decide,
-  isLoop,
-  orderKey,
-  type Decision,
-  type PlanRun,
-  type Step,
-  type TurnMove,
-} from '../../../../../src/orchestration/plans/index.ts';
+import { decide, type Decision, type TurnMove } from '../../../../../src/orchestration/plans/engine/index.ts';
+import { isLoop, type PlanRun, type Step } from '../../../../../src/orchestration/plans/model/index.ts';
+import { orderKey } from '../../../../../src/protocol/keys/index.ts';
 import { nextToGrant, type TurnParticipant } from '../../../../../src/orchestration/waits/index.ts';
 import { finishedOrder } from '../../../../support/order-facts.ts';
 import { ModelRun } from '../../engine/support/model.ts';

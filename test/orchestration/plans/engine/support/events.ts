@@ -1,6 +1,6 @@
 /** What can happen to a run between two decisions, drawn by chance. */
 import * as fc from 'fast-check';
-import { isOk, type Outcome } from '../../../../../src/orchestration/plans/index.ts';
+import { isOk, type Outcome } from '../../../../../src/orchestration/plans/model/index.ts';
 import type { ModelRun } from './model.ts';
 
 /** What happens between two decisions. The numbers choose among what is possible. */

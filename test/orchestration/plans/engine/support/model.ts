@@ -1,16 +1,18 @@
 /** A run of a plan without servers: the facts are a map, and a test or chance says what the nodes do. */
 import {
   decide,
-  orderKey,
   type Approval,
   type Decision,
   type OrderFacts,
-  type OrderResult,
-  type Outcome,
-  type PlanResult,
-  type PlanRun,
   type RunFacts,
-} from '../../../../../src/orchestration/plans/index.ts';
+} from '../../../../../src/orchestration/plans/engine/index.ts';
+import { orderKey } from '../../../../../src/protocol/keys/index.ts';
+import type {
+  OrderResult,
+  Outcome,
+  PlanResult,
+  PlanRun,
+} from '../../../../../src/orchestration/plans/model/index.ts';
 import { finishedOrder, offeredOrder, startedOrder } from '../../../../support/order-facts.ts';
 
 export class ModelRun implements RunFacts {

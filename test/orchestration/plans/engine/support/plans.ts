@@ -1,6 +1,6 @@
 /** Small plans for tests. */
 import * as fc from 'fast-check';
-import type { Plan, PlanRun, Step, Work } from '../../../../../src/orchestration/plans/index.ts';
+import type { Plan, PlanRun, Step, Work } from '../../../../../src/orchestration/plans/model/index.ts';
 
 export const minuteMs = 60_000;
 

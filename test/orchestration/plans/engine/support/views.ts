@@ -1,5 +1,6 @@
 /** Starts a model run, and reads what a user would see of it. */
-import { planView, type Step, type TargetView } from '../../../../../src/orchestration/plans/index.ts';
+import { planView } from '../../../../../src/orchestration/plans/engine/index.ts';
+import type { Step, TargetView } from '../../../../../src/orchestration/plans/model/index.ts';
 import { ModelRun } from './model.ts';
 import { planOf, runOf } from './plans.ts';
 

@@ -3,11 +3,11 @@ import { expect } from 'vitest';
 import {
   compilePlan,
   nodesWithoutCluster,
-  planProblemText,
-  provePlan,
   type CompiledPlan,
   type PlanContext,
-} from '../../../../../src/orchestration/plans/index.ts';
+} from '../../../../../src/orchestration/plans/language/index.ts';
+import { planProblemText } from '../../../../../src/orchestration/plans/model/index.ts';
+import { provePlan } from '../../../../../src/orchestration/plans/analysis/index.ts';
 import { sourcesOf, type PlanTexts } from './stand-in-site.ts';
 
 const errorsIn = (result: CompiledPlan | ReturnType<typeof provePlan>): readonly string[] =>

@@ -1,16 +1,18 @@
 /** Nodes that carry out the real engine's orders with stand-ins for their commands, over a run and the runs that resume it. */
+import { compilePlan } from '../../../../../src/orchestration/plans/language/index.ts';
 import {
-  compilePlan,
   planProblemText,
-  readPlanResult,
-  readPlanRun,
-  resumedRun,
-  writePlanResult,
-  writePlanRun,
   type PlanResult,
   type PlanRun,
   type Work,
-} from '../../../../../src/orchestration/plans/index.ts';
+} from '../../../../../src/orchestration/plans/model/index.ts';
+import {
+  readPlanResult,
+  readPlanRun,
+  writePlanResult,
+  writePlanRun,
+} from '../../../../../src/orchestration/plans/records/index.ts';
+import { resumedRun } from '../../../../../src/orchestration/plans/engine/index.ts';
 import { finishedOrder } from '../../../../support/order-facts.ts';
 import { ModelRun } from '../../engine/support/model.ts';
 

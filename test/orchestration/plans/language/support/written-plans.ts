@@ -1,9 +1,6 @@
 /** Short plans for the nodes a to d, written step by step. */
-import {
-  compilePlan,
-  planProblemText,
-  type CompiledPlan,
-} from '../../../../../src/orchestration/plans/index.ts';
+import { compilePlan, type CompiledPlan } from '../../../../../src/orchestration/plans/language/index.ts';
+import { planProblemText } from '../../../../../src/orchestration/plans/model/index.ts';
 
 export const step = (name: string, targets: string, ...more: readonly string[]): string =>
   [`name: ${name}`, 'command: work', `targets: [${targets}]`, ...more].join(', ');

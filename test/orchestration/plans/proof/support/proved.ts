@@ -1,6 +1,8 @@
 /** Proves plans that are written in a test, for four nodes and a few tasks. */
-import { knownTaskOf, provePlan } from '../../../../../src/orchestration/plans/index.ts';
-import type { ParameterValue, PlanProof, PlanSources } from '../../../../../src/orchestration/plans/index.ts';
+import { knownTaskOf } from '../../../../../src/orchestration/plans/records/index.ts';
+import { provePlan, type PlanProof } from '../../../../../src/orchestration/plans/analysis/index.ts';
+import type { ParameterValue } from '../../../../../src/orchestration/plans/model/index.ts';
+import type { PlanSources } from '../../../../../src/orchestration/plans/language/index.ts';
 
 const sum = 'a'.repeat(64);
 
