@@ -58,7 +58,7 @@ export interface Decision {
   readonly wakeAtMs?: number;
 }
 
-export interface EndedOrder {
+interface EndedOrder {
   readonly key: string;
   readonly result: OrderResult;
   /** End the order only if the node still has not started it when the write is applied. */

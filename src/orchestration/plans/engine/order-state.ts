@@ -23,7 +23,7 @@ interface Finished {
   readonly begunAtMs?: undefined;
 }
 
-export type OpenOrderState =
+type OpenOrderState =
   /** It waits for its node. `isMissedLater`: this is a past state, and the node never claimed it. */
   | (Open & { readonly kind: 'offered'; readonly begunAtMs?: undefined; readonly isMissedLater?: true })
   /** `claimed`: the node prepares it. `started`: the work may have begun, so it is never started again. */

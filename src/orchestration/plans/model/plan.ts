@@ -83,7 +83,7 @@ export interface RerunWaitWork {
 }
 
 /** The work of a loop: a step whose targets each go through a sub-plan. `loops.ts` describes how the plan lists those steps. */
-export interface LoopWork {
+interface LoopWork {
   readonly kind: 'for_each';
   /** The name of the sub-plan. */
   readonly plan: string;
@@ -272,7 +272,7 @@ export interface StepResult {
 }
 
 /** Which version of a published plan was started, and with which values. The run's future records the requester and the publisher. */
-export interface RunPublication {
+interface RunPublication {
   readonly version: number;
   readonly commit?: string;
   /** The requester's values. */

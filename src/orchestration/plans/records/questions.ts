@@ -12,7 +12,7 @@ import { integerFromOne, readJson, encodeValidated } from '../model/index.ts';
 import { recordContentType } from './orders.ts';
 
 /** Who refused or whose answer was ignored, and why. */
-export interface Verdict {
+interface Verdict {
   /** 'realm:name'. */
   readonly by: string;
   readonly reason: string;

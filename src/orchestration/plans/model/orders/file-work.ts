@@ -64,7 +64,7 @@ export interface UploadWork extends Transfer {
 }
 
 /** `destination` is a directory on the caller's machine, with a subdirectory per node. In a plan, it is relative to `downloads`. */
-export interface DownloadWork extends Transfer {
+interface DownloadWork extends Transfer {
   readonly action: 'download';
 }
 

@@ -146,7 +146,7 @@ export interface TaskProgram {
 
 /** How a program gets its parameters. */
 export const taskInputs = ['stdin', 'environment', 'both', 'powershell'] as const;
-export type TaskInput = (typeof taskInputs)[number];
+type TaskInput = (typeof taskInputs)[number];
 
 export type WorkKind = Work['kind'];
 
