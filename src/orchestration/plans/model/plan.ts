@@ -82,8 +82,12 @@ export interface RerunWaitWork {
   readonly consumers?: readonly string[];
 }
 
-/** The work of a loop: a step whose targets each go through a sub-plan. `loops.ts` describes how the plan lists those steps. */
-interface LoopWork {
+/**
+ * The work of a loop: a step whose targets each go through a sub-plan. `loops.ts` describes how the plan lists those steps.
+ *
+ * @public The declaration file of `planRunSchema` names it.
+ */
+export interface LoopWork {
   readonly kind: 'for_each';
   /** The name of the sub-plan. */
   readonly plan: string;
