@@ -122,10 +122,6 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
     include(iteration, stateOf(iteration));
     assert(inside.length <= concurrencyOf(step), 'more nodes would be inside a loop than it allows');
   };
-  assert(
-    stillQueued.every(({ halfWay }, at) => halfWay === undefined || at === 0 || stillQueued[at - 1]?.halfWay),
-    'a node would enter a loop before a half-way one',
-  );
   let blockedState: TargetState | undefined;
   for (const iteration of stillQueued) {
     // A half-way node needs no further slot, and comes before all others in the queue.

@@ -18,7 +18,7 @@ const going = { state: 'going', rank: 1, waitedMs: 0 } as const;
 const source = { isStored: () => true, isFromLeader: true };
 
 const factsOf = (id: string, more: Partial<Step> = {}): RunFacts => ({
-  run: runOf(planOf(stepOf('update', { targets: nodes, concurrency: 2500, ...more }))),
+  run: runOf(planOf(stepOf('update', { targets: nodes, concurrency: 2500, maxFailures: 0, ...more }))),
   plan: 'deploy',
   id,
   startedAtMs: 0,
