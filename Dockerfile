@@ -1,4 +1,4 @@
-# Any image with Node.js 20.19 or later, npm and glibc. See docs/guides/containers.md.
+# Any image with Node.js 26 or later, npm and glibc. See docs/guides/containers.md.
 ARG BASE_IMAGE=node:26-slim
 
 FROM ${BASE_IMAGE} AS build

@@ -32,7 +32,7 @@ const hung = {
 const expect = { poll: { timeout: 50_000 } };
 
 /** Compiling the sources takes longer than most test files, so later runs reuse the result. */
-const experimental = { fsModuleCache: true };
+const fsModuleCache = true;
 
 const server = { deps: { external } };
 const plugins = [plainExports];
@@ -46,7 +46,7 @@ const setupFiles = [watchdog, 'test/support/leave-nothing-behind.ts'];
 const ofModules = {
   ...hung.modules,
   expect,
-  experimental,
+  fsModuleCache,
   server,
   execArgv,
   setupFiles: [watchdog, 'test/support/seeded-properties.ts', 'test/support/cpu-time.ts'],
@@ -97,7 +97,7 @@ export default defineConfig({
         test: {
           ...hung.processes,
           expect,
-          experimental,
+          fsModuleCache,
           server,
           setupFiles,
           name: 'story',
@@ -110,7 +110,7 @@ export default defineConfig({
         test: {
           ...hung.processes,
           expect,
-          experimental,
+          fsModuleCache,
           server,
           setupFiles,
           name: 'processes',
@@ -124,7 +124,7 @@ export default defineConfig({
         test: {
           ...hung.processes,
           expect,
-          experimental,
+          fsModuleCache,
           server,
           setupFiles,
           name: 'measured',

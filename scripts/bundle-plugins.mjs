@@ -82,9 +82,9 @@ const importLine = /^import (?:([\w$]+|\{.*?\}|\* as [\w$]+)(?:, (\{.*?\}))? fro
 export const lazyBuiltins = {
   name: 'lazy-builtins',
   renderChunk: (code, { fileName, imports }) => {
-    // `imports` also has those that tree shaking has removed from the code.
+    // `imports` also has those that are required, and those that tree shaking has removed from the code.
     const missed = new Set(
-      imports.filter((name) => isBuiltin(name) && new RegExp(`["'\`]${name}["'\`]`).test(code)),
+      imports.filter((name) => isBuiltin(name) && new RegExp(`(from|import)\\s*["']${name}["']`).test(code)),
     );
     const changed = code.replace(importLine, (line, first = '', second = '', name = '') => {
       if (!isBuiltin(name)) return line;

@@ -50,8 +50,6 @@ const treeshake = {
     // Only one small function is used, and the package's tables would slow every start.
     { test: /\/node_modules\/@exodus\/bytes\//, sideEffects: false },
     { test: /\/node_modules\/|\/protocol\/(protobuf\.ts|generated\/.*)$/, sideEffects: true },
-    // A workaround for Node.js 20 imports it without a name.
-    { test: /^node:tls$/, sideEffects: true },
     { test: new RegExp(`/src/(${[...scripts, runner].join('|')})\\.ts$`), sideEffects: true },
     { test: /./, sideEffects: false },
   ],

@@ -1,6 +1,6 @@
 // node [NODE OPTIONS] scripts/run.mjs FILE.ts [ARGUMENTS]
 //
-// Runs a development tool that is written in TypeScript, which Node.js 20 can't load. It first builds the product and the nearest
+// Runs a development tool as compiled JavaScript, so that none of its processes or threads has to strip types. It first builds the product and the nearest
 // tsconfig.json above the file, if they are out of date.
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';

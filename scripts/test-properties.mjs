@@ -53,7 +53,6 @@ const files = (program.args.length === 0 ? defaultPaths : program.args).flatMap(
 
 console.log(`Files with properties: ${new Set(files).size}, with ${settings}`);
 const vitest = await startVitest(
-  'test',
   [],
   {
     config: false,
@@ -65,7 +64,7 @@ const vitest = await startVitest(
     // Inlined, so that its calls of fast-check are replaced too.
     server: { deps: { inline: ['@fast-check/vitest'], external } },
     execArgv,
-    experimental: { fsModuleCache: true },
+    fsModuleCache: true,
     isolate: false,
     // Vitest's default would leave one of two processors idle.
     maxWorkers: availableParallelism(),

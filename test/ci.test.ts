@@ -142,8 +142,6 @@ describe.skipIf(!hasPrograms('git'))('.ci/run, with stand-ins for the programs t
 
   beforeEach(() => {
     const standIn = `#!/bin/sh
-      [ "$1" != -p ] || exec echo "\${NODE_VERSION:-26}"
-      [ "$2" != --silent ] || exit 1
       echo "\${0##*/} $*" >>${own('calls')}
       [ -z "$CI_RESULTS" ] || echo '1 0 0' >"$CI_RESULTS"`;
     for (const name of ['own/bin/npm', 'own/bin/node', '.ci/lint-puppet']) write(name, standIn, 0o755);
@@ -253,11 +251,8 @@ describe.skipIf(!hasPrograms('git'))('.ci/run, with stand-ins for the programs t
       expect(partsOf(run('--long --continue', { SEED: '8' }))).toEqual(['two 7', 'three 8']);
     });
 
-    test.each([
-      ['runs no test', { one: ':' }],
-      ['lacks the newer Node.js', { one: 'step test true; tests_on_newer_node', NODE_VERSION: '20' }],
-    ])('a part that %s has not passed', (_, env) => {
-      const ran = run('--long one', { SEED: '7', ...env });
+    test('a part that runs no test has not passed', () => {
+      const ran = run('--long one', { SEED: '7', one: ':' });
       expect([ran.status, tableOf(ran)[0]]).toEqual([1, `one failed ${head} 7`]);
     });
   });

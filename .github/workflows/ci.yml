@@ -16,7 +16,7 @@ jobs:
     timeout-minutes: 90
     # The tests need Debian's packages, and root with mount, network and control group namespaces.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
       # Overlay mounts cannot keep their changes on the container's own overlay.
       volumes: [/tmp]

@@ -35,7 +35,7 @@ jobs:
     timeout-minutes: 90
     # The same machine as in ci.yml.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
       volumes: [/tmp]
     env:

@@ -29,7 +29,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: npm install
       - run: npm run package -- --tag "$TAG"
       - uses: actions/upload-artifact@v4

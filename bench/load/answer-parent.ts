@@ -8,7 +8,7 @@ const answer = async (work: Work, job: unknown): Promise<void> => {
   try {
     const done = await work(job);
     // Close the channel once the answer has been sent. That ends the process.
-    process.send?.(done, () => process.disconnect());
+    process.send?.(done, () => process.disconnect?.());
   } catch (error) {
     console.error(error);
     process.exit(1);

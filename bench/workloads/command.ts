@@ -14,7 +14,7 @@ import type { Conditions, Measured, SystemsWorkload } from '../workload.ts';
 
 const key = 'nodes/web1/out/command';
 
-/** With this variable, Node.js 20 reads all public authorities before any program begins, which more than doubles its start. */
+/** With this variable, Node.js reads more authorities in each program that uses TLS. */
 const extraAuthorities = 'NODE_EXTRA_CA_CERTS';
 
 /** The processor time of all ended children, in ticks of 10 ms. */

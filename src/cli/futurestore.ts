@@ -18,6 +18,17 @@ import { packageVersion } from './package-version.ts';
  */
 const samePressMs = 500;
 
+/** As in the `engines` of package.json. */
+const nodeMajorMin = 26;
+
+// npm only warns of an older Node.js. Because even `--version` fails, a relay refuses an update that it could not run.
+if (Number.parseInt(process.versions.node, 10) < nodeMajorMin) {
+  process.stderr.write(
+    `futurestore: Node.js ${process.versions.node} is too old: install Node.js ${nodeMajorMin} or later, or use the packages that bundle it\n`,
+  );
+  process.exit(2);
+}
+
 process.once('exit', stopCompiler);
 
 const commandLine = process.argv.slice(2);
@@ -174,7 +185,7 @@ if (first === '--version' && second === undefined) {
     (isRead || isWrite) && !commandLine.some((word) => ['-h', '--help', '--version'].includes(word));
   process.exitCode = await (isCall && existsSync(script) ? runReadOrWrite() : runProgram());
 }
-if (process.connected) process.disconnect();
+if (process.connected) process.disconnect?.();
 const outputFlushed = Promise.all([flushed(process.stdout), flushed(standardError)]);
 // A stalled reader must not keep an interrupted process alive.
 await Promise.race([outputFlushed, interrupted]);

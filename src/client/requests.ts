@@ -269,7 +269,6 @@ export const unexpectedAnswer = (body: AnswerBody, expected: string): Futurestor
  * assigned yet, so 1 stands in for them.
  */
 export function checkRequest(content: RequestContent, { timeoutMs, name }: WriteOptions): void {
-  // Avoids `...content`: on Node.js 20, an object literal that starts with a spread and adds properties takes 2.7 µs.
   const body: RequestBody =
     content.kind === 'write'
       ? { kind: 'write', operations: content.operations, sequence: name?.sequence ?? 1, answeredBelow: 1 }

@@ -351,7 +351,7 @@ describe('an outside authority', () => {
       });
       const credentials = {
         certificate: authority.toString('pem'),
-        privateKey: pair.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+        privateKey: pair.privateKey.export({ type: 'pkcs8', format: 'pem' }),
       };
       const issued = await issueLeaf(
         credentials,

@@ -69,7 +69,7 @@ describe.skipIf(!hasDpkg)("a package for Debian's systems", () => {
 
   test("without a Node.js of its own needs the system's", async () => {
     const file = written('small.deb', await debOf(packageParts(resolve('.')), 'amd64', 0));
-    expect(ask('dpkg-deb', '--field', file, 'Depends')).toContain(', nodejs (>= 20.19),');
+    expect(ask('dpkg-deb', '--field', file, 'Depends')).toContain(', nodejs (>= 26),');
     const root = join(directory, 'small');
     ask('dpkg-deb', '--extract', file, root);
     expect(readFileSync(join(root, 'usr/bin/futurestore'), 'utf8')).toContain('exec /usr/bin/node ');

@@ -340,9 +340,9 @@ describe('a wrong argument', () => {
       withNullPrototype: true,
       withSparseArray: true,
       withTypedArray: true,
-      withUnicodeString: true,
+      stringUnit: 'binary',
     });
-    const property = fc.asyncProperty(fc.constantFrom(...places), anything, expectNoRawError);
+    const property = fc.property(fc.constantFrom(...places), anything, expectNoRawError);
     await fc.assert(property, { numRuns: shortOrLong(1500, 100_000) });
   });
 

@@ -1,4 +1,4 @@
-/** Processes and threads end although V8 is still optimising code. Node.js 20 deadlocks or aborts if it is left to itself. */
+/** Processes and threads end although V8 is still optimising code. Node.js can deadlock if it is left to itself. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, openSync, closeSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -49,7 +49,6 @@ describe.skipIf(!hasCommit)('the first console', () => {
     execFileSync('tar', ['-xf', archive, '-C', directory]);
     for (const shared of ['node_modules', 'src/protocol/generated'])
       symlinkSync(realpathSync(shared), join(directory, shared));
-    // Vitest loads it, because Node.js 20 cannot run TypeScript.
     const file = join(directory, 'program.ts');
     writeFileSync(file, program);
     first = ((await import(file)) as { default: typeof first }).default;

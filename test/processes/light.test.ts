@@ -85,7 +85,6 @@ test('--help loads no command', async () => {
 });
 
 describe('a relay at rest, after orders and thousands of requests', () => {
-  const nodeVersion = Number.parseInt(process.versions.node, 10);
   let relay: MeasuredRelay;
 
   beforeAll(async () => {
@@ -96,16 +95,10 @@ describe('a relay at rest, after orders and thousands of requests', () => {
 
   // V8 gives memory back some seconds after the last request. How much of its program a process has depends on the kernel, too.
   test('has little memory of its own', async () => {
-    await expect.poll(() => relay.memory().own).toBeLessThan(nodeVersion === 20 ? 18 : 26);
+    await expect.poll(() => relay.memory().own).toBeLessThan(26);
   });
 
-  test('takes less than 64 MB with all of its program', async ({ skip }) => {
-    skip(nodeVersion !== 20, 'this limit is for Node.js 20');
-    await expect.poll(() => relay.memory().resident).toBeLessThan(64);
-  });
-
-  test('takes less than 60 MB with the Node.js of the packages', async ({ skip }) => {
-    skip(nodeVersion < 26, 'this limit is for Node.js 26 and later');
+  test('takes less than 60 MB with all of its program', async () => {
     await expect.poll(() => relay.memory().resident).toBeLessThan(60);
     expect(relay.errors).toBe('');
   });

@@ -33,7 +33,7 @@ const bodies = [
   '[{"file":"a","line":1,"resource":"b","report_timestamp":"c","tags":["b","a"],"parameters":{"file":"kept"}}]',
   '[{"name":["uptime"],"value":1},{"name":false,"value":{"uptime":1}},{"path":[],"value":{"uptime":1}},{"facts.":{"uptime":1}}]',
   '[{"facts":{"href":"a","data":[1,null,{"name":"uptime","value":1}]}},{"facts":[]},{"path":["memory",0,"used"],"value":1}]',
-  ...fc.sample(rows, { seed: 1, numRuns: 50 }).map((sample) => JSON.stringify(sample)),
+  ...(await fc.sample(rows, { seed: 1, numRuns: 50 })).map((sample) => JSON.stringify(sample)),
 ];
 /** HMAC hashes a key of more than 64 bytes first. */
 const answers = [

@@ -102,8 +102,8 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
 
     test("a newer one restarts the relay, the administrator's settings stay, and it may use the system's Node.js", async () => {
       await offer('1', {
-        old: 'Provides: nodejs(engine) = 20.18.3',
-        nodejs: 'Provides: nodejs(engine) = 20.19.0',
+        old: 'Provides: nodejs(engine) = 24.11.0',
+        nodejs: 'Provides: nodejs(engine) = 26.0.0',
       });
       await machine.ask(
         `dnf -y --refresh install old && { [ -e /usr/bin/node ] || ln -s ${process.execPath} /usr/bin; }`,

@@ -90,7 +90,7 @@ describe('scheduled snapshots', () => {
     await expect
       .poll(async () => (await other.status()).members.map(({ backupAtMs }) => backupAtMs))
       .toEqual([atMs, undefined, undefined]);
-    await expect.poll(status).toMatch(/BACKUP.*\nserver-1 .* \d+[sm] ago .*\nserver-2 .* none /);
+    await expect.poll(() => status()).toMatch(/BACKUP.*\nserver-1 .* \d+[sm] ago .*\nserver-2 .* none /);
   });
 
   test('it can be restored with the secret key', async () => {
@@ -141,7 +141,7 @@ describe('scheduled snapshots', () => {
       // A small disk with a copy of the directory, which only this server sees.
       const mount = `cd "$0" && mount -t tmpfs -o size=${size} none "$0" && cp -a . "$0" && cd / && exec "$@"`;
       await restart(2, ['unshare', '--mount', 'sh', '-c', mount, cluster.serverPath(2, below)]);
-      await expect.poll(status).toMatch(new RegExp(`server-2: the backup failed: .*${problem}`));
+      await expect.poll(() => status()).toMatch(new RegExp(`server-2: the backup failed: .*${problem}`));
       expect(await cluster.metric(2, 'futurestore_backup_failures_total')).toBeGreaterThan(0);
       expect(await lastBackupMs(2)).toBe(goodMs);
       const left = readdirSync(join('/proc', String(cluster.processId(2)), 'root', directoryOf(2)));

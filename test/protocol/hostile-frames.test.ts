@@ -83,15 +83,15 @@ const listOf = (...members: messages.agent.Member.$Properties[]): messages.agent
 
 describe.each(codecs)('$subprotocol', (codec) => {
   // Promise: bad-input-contained
-  test('arbitrary bytes are decoded or refused with PROTOCOL_ERROR', () => {
-    fc.assert(
+  test('arbitrary bytes are decoded or refused with PROTOCOL_ERROR', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => survives(codec, bytes)),
       { numRuns: 1000 },
     );
   });
 
-  test('arbitrary messages are decoded or refused with PROTOCOL_ERROR', () => {
-    fc.assert(
+  test('arbitrary messages are decoded or refused with PROTOCOL_ERROR', async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           tree,
@@ -103,7 +103,7 @@ describe.each(codecs)('$subprotocol', (codec) => {
     );
   });
 
-  test('valid frames with flipped, missing or repeated bytes are decoded or refused with PROTOCOL_ERROR', () => {
+  test('valid frames with flipped, missing or repeated bytes are decoded or refused with PROTOCOL_ERROR', async () => {
     const frame = fc.oneof(
       clientFrame.map((one) => codec.encodeClientFrame(one)),
       serverFrame.map((one) => codec.encodeServerFrame(asSent(one))),
@@ -112,7 +112,7 @@ describe.each(codecs)('$subprotocol', (codec) => {
       minLength: 1,
       maxLength: 4,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(frame, flips, fc.nat(), (valid, changes, cut) => {
         const bytes = Uint8Array.from(valid);
         for (const [at, flip] of changes) bytes[at % bytes.length] = (bytes[at % bytes.length] ?? 0) ^ flip;

@@ -188,8 +188,8 @@ const read = (decode: () => unknown): unknown => {
 const runs = { numRuns: 500 };
 
 describe('the hand-written decoders agree with the generated code on hostile bytes', () => {
-  test('of an operation', () => {
-    fc.assert(
+  test('of an operation', async () => {
+    await fc.assert(
       fc.property(operation, cut, (whole, less) => {
         const part = whole.subarray(0, Math.max(0, whole.length - less));
         const generated = read(() => operationFromMessage(agent.Operation.decode(strict(part).reader)));
@@ -199,8 +199,8 @@ describe('the hand-written decoders agree with the generated code on hostile byt
     );
   });
 
-  test('of a request', () => {
-    fc.assert(
+  test('of a request', async () => {
+    await fc.assert(
       fc.property(request, cut, (whole, less) => {
         const part = whole.subarray(0, Math.max(0, whole.length - less));
         const frame = Buffer.concat([tag(2, 2), varint(BigInt(part.length)), part]);
@@ -222,8 +222,8 @@ describe('the hand-written decoders agree with the generated code on hostile byt
     );
   });
 
-  test('of a command in the log', () => {
-    fc.assert(
+  test('of a command in the log', async () => {
+    await fc.assert(
       fc.property(command, cut, (whole, less) => {
         const part = whole.subarray(0, Math.max(0, whole.length - less));
         // The hand-written decoder leaves messages with unknown fields to the generated code.
@@ -243,8 +243,8 @@ describe('the hand-written decoders agree with the generated code on hostile byt
 describe('a writer that is used again', () => {
   const bytesOf = (count: number, fill: number): Uint8Array => new Uint8Array(count).fill(fill);
 
-  test('returns bytes that later messages do not change, whatever their sizes', () => {
-    fc.assert(
+  test('returns bytes that later messages do not change, whatever their sizes', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(300_000), fc.nat(255)), { maxLength: 8 }), (sizes) => {
         const given = sizes.map(([size, fill]) =>
           encodeWith(
@@ -287,8 +287,8 @@ describe('a writer that is used again', () => {
     expect(Buffer.from(inner())).toEqual(alone);
   });
 
-  test('does not change a message that shares its buffer with later ones, even after an exception', () => {
-    fc.assert(
+  test('does not change a message that shares its buffer with later ones, even after an exception', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(fc.nat(2000), fc.nat(40_000)), { maxLength: 60 }), (lengths) => {
         const made = lengths.map((length, number) => {
           const value = Buffer.alloc(length, number + 1);
@@ -326,8 +326,8 @@ describe('a writer that is used again', () => {
     expect(strict(Buffer.from([3, ...Buffer.from('abc')])).stringLikelyEqualTo('abc')).toBe('abc');
   });
 
-  test('writes numbers of every size so that they are read back', () => {
-    fc.assert(
+  test('writes numbers of every size so that they are read back', async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.maxSafeNat(),

@@ -75,8 +75,8 @@ const everyKey = (a: string, b: string, c: string): readonly (readonly [string, 
 };
 
 describe('the key of a record', () => {
-  test('has its stored form, and exactly one parser returns what it was built from', () => {
-    fc.assert(
+  test('has its stored form, and exactly one parser returns what it was built from', async () => {
+    await fc.assert(
       fc.property(name, name, name, (a, b, c) => {
         for (const [key, stored, parts] of everyKey(a, b, c)) {
           expect(key).toBe(stored);
@@ -111,8 +111,8 @@ describe('the key of a record', () => {
 });
 
 describe('the key of a question', () => {
-  test('gives back what was asked, and only to its own parser', () => {
-    fc.assert(
+  test('gives back what was asked, and only to its own parser', async () => {
+    await fc.assert(
       fc.property(name, name, name, name, (node, run, step, viewer) => {
         const order = keys.orderKey(node, run, step);
         const query = keys.puppetDbQueryKey(viewer);

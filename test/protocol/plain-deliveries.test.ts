@@ -53,8 +53,8 @@ const byGeneratedCode = (bytes: Buffer): unknown => {
 };
 
 describe('by hand and by the generated code', () => {
-  test('requests have the same bytes', () => {
-    fc.assert(
+  test('requests have the same bytes', async () => {
+    await fc.assert(
       fc.property(clientFrame, ({ requests }) => {
         if (requests.length === 0) return;
         const generated = agent.ClientFrame.encode(clientFrameToMessage({ requests })).finish();
@@ -65,8 +65,8 @@ describe('by hand and by the generated code', () => {
     );
   });
 
-  test('answers to reads and awaits have the same bytes', () => {
-    fc.assert(
+  test('answers to reads and awaits have the same bytes', async () => {
+    await fc.assert(
       fc.property(serverFrame, ({ answers }) => {
         if (answers.length === 0) return;
         const generated = agent.ServerFrame.encode({ answers: answers.map(answerToMessage) }).finish();
@@ -77,8 +77,8 @@ describe('by hand and by the generated code', () => {
     );
   });
 
-  test('answers and pushes are decoded alike', () => {
-    fc.assert(
+  test('answers and pushes are decoded alike', async () => {
+    await fc.assert(
       fc.property(plainFrame, (frame) => {
         const bytes = agent.ServerFrame.encode({
           answers: frame.answers.map(answerToMessage),
@@ -91,9 +91,9 @@ describe('by hand and by the generated code', () => {
     );
   });
 
-  test('a frame with missing, changed or repeated bytes is decoded alike, or refused by both', () => {
+  test('a frame with missing, changed or repeated bytes is decoded alike, or refused by both', async () => {
     const damage = fc.record({ at: fc.nat(), to: fc.nat(255), cut: fc.nat(40), again: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(plainFrame, company, damage, (frame, others, { at, to, cut, again }) => {
         let bytes = Buffer.from(protobufCodec.encodeServerFrame(inCompany(asSent(frame), others)));
         if (again) bytes = Buffer.concat([bytes, bytes]);
@@ -107,11 +107,11 @@ describe('by hand and by the generated code', () => {
     );
   });
 
-  test('a request whose bytes are changed is read alike, or refused by both', () => {
+  test('a request whose bytes are changed is read alike, or refused by both', async () => {
     const get = clientFrame
       .map(({ requests }) => requests.filter(({ body }) => body.kind === 'get'))
       .filter((requests) => requests.length > 0);
-    fc.assert(
+    await fc.assert(
       fc.property(get, fc.nat(), fc.nat(255), ([request], at, to) => {
         if (request === undefined) return;
         const bytes = Buffer.from(protobufCodec.encodeClientFrame({ requests: [request] }));

@@ -31,8 +31,8 @@ const operation = clientFrame.map(({ requests }) =>
 const reader = (bytes: Uint8Array): StrictReader => new StrictReader(Buffer.from(bytes), Infinity);
 
 describe('by hand and by the generated code', () => {
-  test('operations have the same bytes', () => {
-    fc.assert(
+  test('operations have the same bytes', async () => {
+    await fc.assert(
       fc.property(operation, (operations) => {
         for (const one of operations) {
           const generated = agent.Operation.encode(operationToMessage(one)).finish();
@@ -47,8 +47,8 @@ describe('by hand and by the generated code', () => {
     );
   });
 
-  test('changes and answers have the same bytes', () => {
-    fc.assert(
+  test('changes and answers have the same bytes', async () => {
+    await fc.assert(
       fc.property(serverFrame, (frame) => {
         for (const { changes } of frame.pushes) {
           for (const change of changes) {
@@ -74,7 +74,7 @@ describe('by hand and by the generated code', () => {
     );
   });
 
-  test('an operation with missing, changed or reordered bytes is decoded alike, or refused by both', () => {
+  test('an operation with missing, changed or reordered bytes is decoded alike, or refused by both', async () => {
     const read = (decode: () => unknown): unknown => {
       try {
         return decode();
@@ -83,7 +83,7 @@ describe('by hand and by the generated code', () => {
       }
     };
     const damage = fc.record({ at: fc.nat(), to: fc.nat(255), cut: fc.nat(40), again: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(operation, damage, (operations, { at, to, cut, again }) => {
         for (const one of operations) {
           let bytes = Buffer.from(encodeWith(writeOperation, one));
@@ -99,7 +99,7 @@ describe('by hand and by the generated code', () => {
     );
   });
 
-  test('a request whose bytes are changed is read alike, or refused by both', () => {
+  test('a request whose bytes are changed is read alike, or refused by both', async () => {
     const byHand = (bytes: Buffer): unknown => {
       try {
         return protobufCodec.decodeClientFrame(bytes).requests;
@@ -118,7 +118,7 @@ describe('by hand and by the generated code', () => {
         return 'no frame';
       }
     };
-    fc.assert(
+    await fc.assert(
       fc.property(clientFrame, fc.nat(), fc.nat(255), ({ requests }, at, to) => {
         for (const request of requests) {
           if (request.body.kind !== 'write') continue;

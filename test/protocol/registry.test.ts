@@ -71,8 +71,8 @@ describe('proto/README.md', () => {
 });
 
 describe('messages that the log contains', () => {
-  test('operations, futures and failures are decoded as they were encoded, with copies of their values', () => {
-    fc.assert(
+  test('operations, futures and failures are decoded as they were encoded, with copies of their values', async () => {
+    await fc.assert(
       fc.property(operation, future, failure, (one, state, fault) => {
         const { agent } = messages;
         const operationBytes = agent.Operation.encode(operationToMessage(one)).finish();
@@ -115,8 +115,8 @@ describe('durations', () => {
     expect(parseDuration(text)).toBe(milliseconds);
   });
 
-  test('a formatted duration is parsed back', () => {
-    fc.assert(
+  test('a formatted duration is parsed back', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: limits.durationMsMax }), (milliseconds) => {
         expect(parseDuration(formatDuration(milliseconds))).toBe(milliseconds);
       }),

@@ -8,8 +8,8 @@ import { asSent, clientFrame, company, inCompany, serverFrame } from './arbitrar
 const runs = { numRuns: 300 };
 
 describe.each(codecs)('$subprotocol', (codec) => {
-  test('a server receives exactly what a client sent', () => {
-    fc.assert(
+  test('a server receives exactly what a client sent', async () => {
+    await fc.assert(
       fc.property(clientFrame, (frame) => {
         expect(codec.decodeClientFrame(codec.encodeClientFrame(frame))).toStrictEqual(frame);
       }),
@@ -17,8 +17,8 @@ describe.each(codecs)('$subprotocol', (codec) => {
     );
   });
 
-  test('a client receives exactly what a server sent', () => {
-    fc.assert(
+  test('a client receives exactly what a server sent', async () => {
+    await fc.assert(
       fc.property(serverFrame, (frame) => {
         expect(codec.decodeServerFrame(codec.encodeServerFrame(asSent(frame)))).toStrictEqual(frame);
       }),
@@ -26,8 +26,8 @@ describe.each(codecs)('$subprotocol', (codec) => {
     );
   });
 
-  test('a client receives a push for each subscription that one names, all with the same changes', () => {
-    fc.assert(
+  test('a client receives a push for each subscription that one names, all with the same changes', async () => {
+    await fc.assert(
       fc.property(serverFrame, company, (frame, others) => {
         const { pushes } = codec.decodeServerFrame(codec.encodeServerFrame(inCompany(asSent(frame), others)));
         const each = frame.pushes.flatMap((push, at) =>
@@ -45,8 +45,8 @@ describe.each(codecs)('$subprotocol', (codec) => {
     );
   });
 
-  test('what was decoded does not change when the receive buffer is used again', () => {
-    fc.assert(
+  test('what was decoded does not change when the receive buffer is used again', async () => {
+    await fc.assert(
       fc.property(clientFrame, serverFrame, (fromClient, fromServer) => {
         const clientBytes = codec.encodeClientFrame(fromClient);
         const serverBytes = codec.encodeServerFrame(asSent(fromServer));
@@ -59,8 +59,8 @@ describe.each(codecs)('$subprotocol', (codec) => {
     );
   });
 
-  test('a frame inside a larger buffer is decoded within its bounds', () => {
-    fc.assert(
+  test('a frame inside a larger buffer is decoded within its bounds', async () => {
+    await fc.assert(
       fc.property(clientFrame, (frame) => {
         const encoded = codec.encodeClientFrame(frame);
         const around = new Uint8Array(encoded.length + 20).fill(0x12);
@@ -85,8 +85,8 @@ describe("protobuf's own JSON mapping", () => {
     return type.encode(type.fromObject(JSON.parse(Buffer.from(json).toString()) as object)).finish();
   };
 
-  test('decodes the JSON frames of clients and servers correctly', () => {
-    fc.assert(
+  test('decodes the JSON frames of clients and servers correctly', async () => {
+    await fc.assert(
       fc.property(clientFrame, serverFrame, (fromClient, fromServer) => {
         const client = asProtobuf('ClientFrame', jsonCodec.encodeClientFrame(fromClient));
         const server = asProtobuf('ServerFrame', jsonCodec.encodeServerFrame(asSent(fromServer)));

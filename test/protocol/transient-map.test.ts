@@ -13,8 +13,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('clear' as const), key }) },
 );
 
-test('has what a normal map has, in the same order', () => {
-  fc.assert(
+test('has what a normal map has, in the same order', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300, size: 'max' }), (steps) => {
       const map = new TransientMap<number, number>();
       const model = new Map<number, number>();

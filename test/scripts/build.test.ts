@@ -32,8 +32,9 @@ describe("the bundler's changes to the code", () => {
     const code = await bundled(lazyBuiltins, input);
     expect(code).toContain('const { sep } = globalThis.process.getBuiltinModule("node:path");');
     expect(code).not.toContain('import ');
-    // Another format stands for a bundler that writes its imports differently.
-    await expect(bundled(lazyBuiltins, input, { format: 'cjs' })).rejects.toThrow(
+    // The banner stands for a bundler that writes its imports differently.
+    const otherForm = { format: 'cjs', banner: "// import{sep}from'node:path'" } as const;
+    await expect(bundled(lazyBuiltins, input, otherForm)).rejects.toThrow(
       'imports node:path in an unknown form',
     );
   });

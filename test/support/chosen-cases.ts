@@ -16,19 +16,21 @@ vi.mock('fast-check', async (importOriginal) => {
   const original = await importOriginal<typeof FastCheck>();
   const { SEED, CASES } = process.env;
   const chosen = { seed: Number(SEED), ...(CASES && { numRuns: Number(CASES) }) };
-  const reporter = <Input>(details: FastCheck.RunDetails<Input>): void => {
-    const meta = TestRunner.getCurrentTest()?.meta;
-    if (meta !== undefined) meta.cases = (meta.cases ?? 0) + details.numRuns;
-    if (details.failed)
-      throw new Error(original.defaultReportMessage(details), { cause: details.errorInstance });
-  };
+  const countCases: FastCheck.UniversalPlugin = () => ({
+    onAllRunsComplete: ({ numRuns }) => {
+      const meta = TestRunner.getCurrentTest()?.meta;
+      if (meta !== undefined) meta.cases = (meta.cases ?? 0) + numRuns;
+    },
+  });
   return {
     ...original,
     // @fast-check/vitest wraps each ordinary test in a property with one case.
-    assert: <Input>(property: FastCheck.IRawProperty<Input>, parameters?: FastCheck.Parameters<Input>) =>
+    assert: <Input>(property: FastCheck.Property<Input>, parameters?: FastCheck.Parameters<Input>) =>
       original.assert(
         property,
-        parameters?.numRuns === 1 ? parameters : { ...parameters, ...chosen, reporter },
+        parameters?.numRuns === 1
+          ? parameters
+          : { ...parameters, ...chosen, plugins: [countCases, ...(parameters?.plugins ?? [])] },
       ),
   };
 });

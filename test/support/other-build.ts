@@ -2,16 +2,18 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
+  chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
-  realpathSync,
   renameSync,
   rmSync,
   statSync,
   symlinkSync,
+  utimesSync,
+  writeFileSync,
 } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -67,18 +69,44 @@ const reasonOf = (error: unknown): string => {
 const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'futurestore', 'builds');
 const cachedForMs = 7 * 24 * 3_600_000;
 
-/** Named after all that a build depends on: it is made by this file, with this clone's dependencies. */
-const archiveOf = (commit: string): string => {
-  const inputs = createHash('sha256').update(process.version);
-  for (const file of ['package-lock.json', new URL(import.meta.url)]) inputs.update(readFileSync(file));
-  return join(cache, `${commit}-${inputs.digest('hex').slice(0, 16)}.tar`);
+/** Also covers Node.js and this file, which every cached result depends on. */
+const digestOf = (input: string): string =>
+  createHash('sha256')
+    .update(process.version)
+    .update(readFileSync(new URL(import.meta.url)))
+    .update(input)
+    .digest('hex')
+    .slice(0, 16);
+
+/** Returns a `node_modules` with the versions that the commit has locked. Its build may not work with newer ones. */
+const dependenciesOf = async (commit: string): Promise<string> => {
+  const show = async (file: string) => (await execute('git', ['show', `${commit}:${file}`])).stdout;
+  const directory = join(cache, `dependencies-${digestOf(await show('package-lock.json'))}`);
+  if (!existsSync(directory)) {
+    mkdirSync(cache, { recursive: true });
+    const partial = mkdtempSync(`${directory}.`);
+    try {
+      for (const file of ['package.json', 'package-lock.json'])
+        writeFileSync(join(partial, file), await show(file));
+      const options = ['--include=dev', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
+      await execute('npm', ['install', ...options], { cwd: partial });
+      chmodSync(partial, 0o755);
+      renameSync(partial, directory);
+    } catch (error) {
+      rmSync(partial, { recursive: true, force: true });
+      // Another test file may have installed the same meanwhile.
+      if (!existsSync(directory)) throw error;
+    }
+  }
+  // It must not expire while it is in use.
+  utimesSync(directory, new Date(), new Date());
+  return join(directory, 'node_modules');
 };
 
 const keep = async (directory: string, archive: string): Promise<void> => {
-  mkdirSync(cache, { recursive: true });
   for (const file of readdirSync(cache).map((name) => join(cache, name))) {
     const madeAtMs = statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-    if (Date.now() - madeAtMs > cachedForMs) rmSync(file, { force: true });
+    if (Date.now() - madeAtMs > cachedForMs) rmSync(file, { recursive: true, force: true });
   }
   // Another test file may build the same commit, so an archive gets its name only when it is complete.
   const partial = `${archive}.${process.pid}`;
@@ -107,8 +135,8 @@ export const buildOf = async (revision: string): Promise<OtherBuild | string> =>
   }
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-build-'));
   try {
-    symlinkSync(realpathSync('node_modules'), join(directory, 'node_modules'));
-    const archive = archiveOf(commit);
+    symlinkSync(await dependenciesOf(commit), join(directory, 'node_modules'));
+    const archive = join(cache, `${commit}-${digestOf(commit)}.tar`);
     const isCached = existsSync(archive);
     if (isCached) await execute('tar', ['-xf', archive, '-C', directory]);
     else await build(commit, directory);

@@ -1,6 +1,6 @@
 /**
  * Runs a CommonJS bundle with V8's code from an earlier call, which saves a quarter of a call's CPU time. The compile
- * cache of Node.js cannot: it lacks the functions that are compiled at their first use, and Node.js 20 has none.
+ * cache of Node.js cannot: it lacks the functions that are compiled at their first use.
  */
 import * as fs from 'node:fs';
 import { createRequire } from 'node:module';

@@ -1,12 +1,9 @@
-/** Enables the compile cache of Node.js 22 and later, which saves a tenth of a short command's CPU time. */
+/** Enables the compile cache of Node.js, which saves a tenth of a short command's CPU time. */
 import { statSync } from 'node:fs';
-import * as module from 'node:module';
+import { enableCompileCache } from 'node:module';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
-
-/** Missing from Node.js 20 and its type definitions. */
-const { enableCompileCache } = module as { readonly enableCompileCache?: (directory: string) => unknown };
 
 /** For long-running commands, the cache would only cost memory. */
 const daemonCommands: ReadonlySet<string> = new Set([
@@ -25,9 +22,9 @@ const isOwnedByUser = (directory: string): boolean => statSync(directory).uid ==
 export const useCompileCache = (
   command: string | undefined,
   variables: Readonly<Record<string, string | undefined>>,
-  enable = enableCompileCache,
+  enable: (directory: string) => unknown = enableCompileCache,
 ): void => {
-  if (enable === undefined || command === undefined || daemonCommands.has(command)) return;
+  if (command === undefined || daemonCommands.has(command)) return;
   const directory = variables['XDG_CACHE_HOME'] || join(homedir(), '.cache');
   try {
     if (isOwnedByUser(directory)) enable(join(directory, 'futurestore'));

@@ -29,9 +29,11 @@ const looksLikeName = (word: string): boolean => /^-{0,2}[a-z]+(?:-[a-z]+)*$/.te
 
 /**
  * Commander quotes an unknown option or command. It may be a secret that was typed in the wrong place, so only what
- * looks like a name is shown.
+ * looks like a name is shown. Of too many arguments, only the number is shown.
  */
 const withoutSecrets = (message: string): string => {
+  const [excess] = /^too many arguments.*? but got \d+/.exec(message) ?? [];
+  if (excess !== undefined) return `${excess}.`;
   const { what, typed = '', suggestion = '' } = unknownNameMessage.exec(message)?.groups ?? {};
   if (what === undefined) return message;
   // Drop the value of `--name=value`.

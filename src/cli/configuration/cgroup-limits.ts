@@ -1,6 +1,6 @@
 /**
  * The limits that the kernel enforces on this process: the lowest of its control group and that group's ancestors. For memory, Node.js reads
- * only the process's own group, and with cgroup v1 also a soft limit, which is not enforced. Node.js 20 ignores CPU quotas.
+ * only the process's own group, and with cgroup v1 also a soft limit, which is not enforced.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

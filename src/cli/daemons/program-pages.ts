@@ -2,19 +2,9 @@
  * Releases the pages of the Node.js binary that were needed only at startup: 20 of 49 MB. The kernel reloads a page from the
  * file on demand. Pages that other processes use stay in memory, as do those of a binary that this user cannot modify.
  */
+import type * as Ffi from 'node:ffi';
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
-
-/** The part of `node:ffi` that is used here. The module exists since Node.js 26, but the project compiles against the types of 20. */
-interface Ffi {
-  dlopen(
-    library: null,
-    signatures: object,
-  ): {
-    readonly lib: { close(): void };
-    readonly functions: { readonly madvise: (start: bigint, bytes: bigint, advice: number) => number };
-  };
-}
 
 /** MADV_PAGEOUT of Linux 5.4. It changes no content, and older kernels only refuse it. */
 const pageOut = 21;
@@ -23,11 +13,11 @@ const pageOut = 21;
 const workingSetKibMax = 36 * 1024;
 
 /** Suppresses the "experimental" warning, which would put a non-JSON line into the log. */
-const loadFfi = (): Ffi | undefined => {
+const loadFfi = (): typeof Ffi | undefined => {
   const warn = process.emitWarning.bind(process);
   process.emitWarning = (): void => undefined;
   try {
-    return process.getBuiltinModule('node:ffi') as Ffi | undefined;
+    return process.getBuiltinModule('node:ffi');
   } finally {
     process.emitWarning = warn;
   }

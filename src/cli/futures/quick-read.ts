@@ -47,7 +47,7 @@ const ask = async <Answer>(path: string, request: string): Promise<Answer> => {
   const socket = createConnection(path);
   await new Promise<void>((resolve, reject) => {
     socket.setTimeout(socketTimeoutMs, resolve).on('end', resolve).on('error', reject);
-    socket.on('data', (chunk) => chunks.push(chunk)).write(request);
+    socket.on('data', (chunk: Buffer) => chunks.push(chunk)).write(request);
   }).finally(() => socket.destroy());
   const response = Buffer.concat(chunks).toString();
   if (!response.startsWith('HTTP/1.1 200 ')) throw new Error('another status');

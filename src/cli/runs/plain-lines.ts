@@ -1,5 +1,4 @@
 /** Compares two snapshots of a run's status, and returns one line for each change, for output that is not a terminal. */
-import { groupBy } from '../../lib/collections/index.ts';
 import {
   isOutcome,
   withoutIdleIterations,
@@ -49,7 +48,7 @@ const isStepWorthPrinting = (before: StepView | undefined, step: StepView): bool
 
 /** Moves each loop behind the steps inside it, because it reports their outcome. */
 const loopsLast = (steps: readonly StepView[]): readonly StepView[] =>
-  [...groupBy(steps, ({ name, iteration }) => iteration?.loop ?? name).values()].flatMap((group) => [
+  [...Map.groupBy(steps, ({ name, iteration }) => iteration?.loop ?? name).values()].flatMap((group) => [
     ...group.slice(1),
     ...group.slice(0, 1),
   ]);

@@ -55,15 +55,9 @@ const connectTimeoutMs = 30_000;
 const checkEachMs = 2000;
 const checkMsMin = 5000;
 
-/**
- * Replaces `AbortSignal.timeout`, whose signal Node.js 20 garbage-collects if only `AbortSignal.any` refers to it. Never aborts if `ms` is
- * too long for a timer.
- */
-const timeoutSignal = (ms: number): AbortSignal => {
-  const timeout = new AbortController();
-  if (ms <= timerMsMax) setTimeout(() => timeout.abort(), ms).unref();
-  return timeout.signal;
-};
+/** Never aborts if `ms` is too long for a timer. */
+const timeoutSignal = (ms: number): AbortSignal =>
+  ms <= timerMsMax ? AbortSignal.timeout(Math.ceil(ms)) : new AbortController().signal;
 
 /** The wait for the turn: aborts it on an interruption or a timeout, and explains it to the user. */
 class TurnWait {

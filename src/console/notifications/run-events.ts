@@ -1,5 +1,4 @@
 /** Notifications for the servers' events: a run has failed, or asks for approval. */
-import { groupBy } from '../../lib/collections/index.ts';
 import { namesText } from '../../lib/values/index.ts';
 import { ifAllowed, type StoreReader } from '../../orchestration/operations/index.ts';
 import {
@@ -38,7 +37,7 @@ const failuresOf = (result: PlanResult): Failures => {
       if (isFailure(nodeResult.outcome)) nodes.add(node);
   }
   // A step that has failed for several nodes of a loop is named once.
-  const copies = groupBy(steps, (name) => parseStepName(name).shared);
+  const copies = Map.groupBy(steps, (name) => parseStepName(name).shared);
   return {
     steps: [...copies].flatMap(([shared, names]) => (names.length > 1 ? shared : names)),
     nodes: [...nodes],

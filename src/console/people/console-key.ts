@@ -22,9 +22,7 @@ const tagBytes = 16;
 
 /** Generates a private key, as PEM. */
 export const newConsoleKey = (): string =>
-  generateKeyPairSync('ec', { namedCurve: 'P-256' })
-    .privateKey.export({ type: 'pkcs8', format: 'pem' })
-    .toString();
+  generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'pkcs8', format: 'pem' });
 
 export const consoleKeyProblem = (pem: string): string | undefined => {
   try {

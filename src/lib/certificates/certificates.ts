@@ -1,7 +1,5 @@
 /** What OpenSSL reports about a certificate, in the forms that the rest of the program uses. */
 import { X509Certificate } from 'node:crypto';
-// Loaded early to avoid a bug in Node.js 20: if node:tls is first imported after `toLegacyObject`, it lacks `createSecureContext`.
-import 'node:tls';
 import type { SecureContextOptions } from 'node:tls';
 
 const certificatePattern = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;

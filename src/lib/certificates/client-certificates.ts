@@ -45,7 +45,7 @@ const strengthProblem = (
     const what = weakSignatures[oid] ?? `the unknown algorithm ${oid}`;
     return `is signed with ${what}: reissue it with SHA-256`;
   }
-  // Check the length first: Node.js 20 crashes when it reads the details of a one-byte key (the point at infinity).
+  // Check the length first, so that Node.js never reads the details of a one-byte key (the point at infinity).
   if (publicKey.length < keyBytesMin) return 'has a key that is far too short: generate a new key';
   const bits = leaf.publicKey.asymmetricKeyDetails?.modulusLength;
   return bits !== undefined && bits < rsaBitsMin

@@ -3,4 +3,3 @@ export { Counts } from './counts.ts';
 export { Deadlines } from './deadlines.ts';
 export { Queue } from './queue.ts';
 export { TransientMap } from './transient-map.ts';
-export { groupBy } from './group-by.ts';

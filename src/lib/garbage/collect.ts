@@ -1,10 +1,6 @@
 /** Runs V8's garbage collector on demand. */
-import process from 'node:process';
 import { runInNewContext } from 'node:vm';
 import { setV8Flags } from './v8-flags.ts';
-
-/** Whether `gc` has the flavor 'last-resort'. Before Node.js 22, a plain collection already releases all free pages. */
-const hasLastResortFlavor = Number.parseInt(process.versions.node, 10) >= 22;
 
 type Collector = (options?: object) => void;
 
@@ -21,7 +17,7 @@ const exposeCollector = (): Collector => {
  */
 export const collectGarbage = (allPages = false): void => {
   const collect = exposeCollector();
-  if (allPages && hasLastResortFlavor) collect({ type: 'major', execution: 'sync', flavor: 'last-resort' });
+  if (allPages) collect({ type: 'major', execution: 'sync', flavor: 'last-resort' });
   else collect();
 };
 

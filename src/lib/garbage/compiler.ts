@@ -2,8 +2,8 @@
  * Keeps V8's optimising compiler from breaking the end of a process or thread.
  *
  * The compiler runs in the background, and may need a garbage collection from the thread whose code it compiles. At exit, Node.js blocks that
- * thread until the compiler is done, so both wait forever (nodejs/node#54918). At the end of a worker thread, Node.js 20 can abort the
- * process instead. V8's own wait for the compiler is safe, because it lets the heap grow meanwhile.
+ * thread until the compiler is done, so both wait forever (nodejs/node#54918). The end of a worker thread has the same race.
+ * V8's own wait for the compiler is safe, because it lets the heap grow meanwhile.
  */
 import { runInThisContext } from 'node:vm';
 import { setV8Flags } from './v8-flags.ts';

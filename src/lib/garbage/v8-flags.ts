@@ -1,11 +1,8 @@
 /** Every V8 flag that the product sets at run time. A flag applies to all threads of the process. */
-import process from 'node:process';
 import { setFlagsFromString } from 'node:v8';
 
-const nodeMajor = Number.parseInt(process.versions.node, 10);
-const hasMaglev = nodeMajor >= 24;
 const jitOff = ['--no-opt', '--no-maglev', '--no-sparkplug'];
-const jitOn = ['--opt', '--sparkplug', ...(hasMaglev ? ['--maglev'] : [])];
+const jitOn = ['--opt', '--sparkplug', '--maglev'];
 
 const flagsByPurpose = {
   /** Makes `gc()` available in new contexts. */
@@ -23,13 +20,11 @@ const flagsByPurpose = {
   serverNoPretenuring: ['--no-allocation-site-pretenuring'],
   /** Runs minor collections without helper threads. */
   serverSerialScavenge: ['--no-parallel-scavenge'],
-  /** No full collections while idle. Node.js 20 cannot turn them off at run time, but can postpone the first one. */
-  serverNoIdleCollections: [
-    nodeMajor >= 22 ? '--memory-reducer-gc-count=0' : '--gc-memory-reducer-start-delay-ms=2000000000',
-  ],
+  /** No full collections while idle. */
+  serverNoIdleCollections: ['--memory-reducer-gc-count=0'],
   /** Optimises a function after about a third of the usual calls, and with Maglev, the faster compiler, after a seventh. */
   serverEarlyOptimisation: [
-    nodeMajor >= 22 ? '--invocation-count-for-turbofan=1000' : '--interrupt-budget=22000',
+    '--invocation-count-for-turbofan=1000',
     '--invocation-count-for-maglev=60',
     '--minimum-invocations-after-ic-update=100',
   ],

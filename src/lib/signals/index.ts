@@ -1,6 +1,6 @@
 /**
- * Combines abort signals without a leak. On Node.js 20, each `AbortSignal.any` leaves an entry in its sources for as long as they live, so it
- * must not be called repeatedly with a long-lived signal.
+ * Combines abort signals, and releases the result when its work ends. `AbortSignal.any` leaves that to a full garbage collection, so
+ * a long-lived source would meanwhile hold an entry for each call.
  */
 
 type Sources = readonly (AbortSignal | undefined)[];

@@ -38,6 +38,4 @@ export const normalizedCause = (cause: string, node: string): string => {
 const withoutName = (text: string, name: string): string =>
   name === '' || !text.includes(name)
     ? text
-    : text.replace(new RegExp(`(?<![A-Za-z0-9_])${escaped(name)}(?![A-Za-z0-9_])`, 'g'), 'NODE');
-
-const escaped = (text: string): string => text.replace(/[^A-Za-z0-9_]/g, '\\$&');
+    : text.replace(new RegExp(`(?<![A-Za-z0-9_])${RegExp.escape(name)}(?![A-Za-z0-9_])`, 'g'), 'NODE');

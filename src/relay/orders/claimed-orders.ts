@@ -352,7 +352,6 @@ export class ClaimedOrders {
   async #pause(exited: AbortSignal | undefined): Promise<void> {
     const { host, stopping } = this.#relay;
     stopping.throwIfAborted();
-    // `exited` is not combined with `stopping`, which would keep each combined signal alive on Node.js 20.
     const signal = exited === undefined || exited.aborted ? stopping : exited;
     await host.sleep(pollMs, signal).catch(() => undefined);
     stopping.throwIfAborted();

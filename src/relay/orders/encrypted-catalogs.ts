@@ -125,7 +125,7 @@ export class NodePackages {
     if (stored !== undefined) return stored;
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const generated = {
-      ...privateKey.export({ format: 'jwk' }),
+      ...(privateKey.export({ format: 'jwk' }) as Record<string, string>),
       kid: randomBytes(8).toString('hex'),
     } as CatalogKey;
     this.#state.put(keyName, generated);

@@ -219,7 +219,7 @@ const runFacter = async (names: readonly string[], signal: AbortSignal): Promise
   const options = { signal, timeout: facterTimeoutMs, env: { ...process.env, PATH: puppetPath() } };
   let hasAnyFactFailed = false;
   const { stdout } = await promisify(execFile)('facter', ['--json', '--puppet', ...names], options).catch(
-    (error: ExecFileException & { readonly stdout?: string }) => {
+    (error: Pick<ExecFileException, 'code'> & { readonly stdout?: string }) => {
       // If one fact fails, Facter exits with 1 but still prints the others.
       if (error.code !== 1 || error.stdout === undefined) throw error;
       hasAnyFactFailed = true;

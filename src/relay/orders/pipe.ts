@@ -52,7 +52,7 @@ export class Pipe {
     const readDescriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     this.writeDescriptor = openSync(path, constants.O_WRONLY);
     this.#readEnd = new Socket({ fd: readDescriptor, readable: true, writable: false });
-    this.#readEnd.on('data', (bytes) => {
+    this.#readEnd.on('data', (bytes: Buffer) => {
       this.#isQuiet = false;
       this.#pendingDelivery = onData(bytes)?.then(() => this.#readEnd.resume());
       if (this.#pendingDelivery !== undefined) this.#readEnd.pause();

@@ -6,7 +6,7 @@ import type { Item } from './items.ts';
 
 /** The part of a worker, or of a worker's port to its parent, that is used here. */
 export interface ThreadPort {
-  postMessage(message: readonly Item[], transferred: readonly ArrayBuffer[]): void;
+  postMessage(message: readonly Item[], transferred: ArrayBuffer[]): void;
   on(event: 'message', listener: (message: readonly Item[]) => void): unknown;
 }
 

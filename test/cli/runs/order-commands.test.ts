@@ -258,7 +258,9 @@ describe('a signed catalog', () => {
   /** A node record of a relay that can read encrypted catalogs. */
   const withKey = (): NodeRecord => {
     const { publicKey: key } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-    return nodeRecordOf({ catalogKey: { ...key.export({ format: 'jwk' }), kid: '1' } });
+    return nodeRecordOf({
+      catalogKey: { ...(key.export({ format: 'jwk' }) as Record<string, string>), kid: '1' },
+    });
   };
 
   test('is in the store once for all nodes, and nobody else can read it', async () => {

@@ -111,8 +111,7 @@ const story = fc.record({
   lenient: fc.constantFrom('all', 'thisSecret'),
 });
 /** Each story has two troubles in a row, and together they have all. */
-const stories = fc
-  .sample(story, { seed: seedOr(1), numRuns: shortOrLong(1, 10) })
+const stories = (await fc.sample(story, { seed: seedOr(1), numRuns: shortOrLong(1, 10) }))
   .flatMap((one) =>
     [0, 2, 4].map((at) => ({ ...one, order: one.order.slice(at, at + 2), changes: one.changes.slice(at) })),
   )

@@ -123,7 +123,7 @@ test('a request that fits the document gets a documented response, and causes no
   // The played node sends no output, so each such request would wait for its timeout.
   for (const operation of api.operations.filter(({ operationId }) => operationId !== 'getOutput'))
     await fc.assert(
-      fc.asyncProperty(requestsOf(operation), async (parts) => {
+      fc.property(requestsOf(operation), async (parts) => {
         const { status, text } = await send(operation, parts);
         statuses.add(status);
         expect(status, `${operation.operationId}: ${text}`).toBeLessThan(500);
@@ -150,7 +150,7 @@ test('a request with one part that does not fit is refused', async () => {
           name === 'body' || (/^\S(.*\S)?$/.test(String(value)) && !/^\.+$/.test(String(value))),
       );
       await fc.assert(
-        fc.asyncProperty(requestsOf(operation), wrong, async (parts, value) => {
+        fc.property(requestsOf(operation), wrong, async (parts, value) => {
           const meant = schema.type === 'integer' && /^-?\d+$/.test(String(value)) ? Number(value) : value;
           if (api.fits(schema, meant)) return;
           const { status, text } = await send(operation, { ...parts, [name]: value });

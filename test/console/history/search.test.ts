@@ -85,7 +85,7 @@ describe('a search', () => {
       run.atMs >= (query.fromMs ?? 0) &&
       run.atMs < (query.untilMs ?? Infinity);
     await fc.assert(
-      fc.asyncProperty(queries, async (query) => {
+      fc.property(queries, async (query) => {
         const entries = (await pagesOf(history, admin, query)).flatMap((page) => page.entries);
         const expected = runs.filter((run) => matches(run, query));
         expect(entries.map(({ run = '' }) => run).sort()).toEqual(expected.map(({ run }) => run).sort());
@@ -223,7 +223,7 @@ describe('a reader', () => {
     const without = await historyOf(runs.filter(({ plan }) => plan === 'shop'));
     const reader = readerWith({ start: 'shop' });
     await fc.assert(
-      fc.asyncProperty(queries, async (query) => {
+      fc.property(queries, async (query) => {
         expect(await pagesOf(history, reader, query)).toEqual(await pagesOf(without, admin, query));
       }),
       { numRuns: 25 },

@@ -43,8 +43,8 @@ const put = (
 const verdict = (...history: readonly HistoryOperation[]): string => checkLinearizable(history, exact).kind;
 
 describe('a correct history', () => {
-  test('is accepted, whatever overlaps, expires or goes unanswered', () => {
-    assertProperty(
+  test('is accepted, whatever overlaps, expires or goes unanswered', async () => {
+    await assertProperty(
       property(nat(), integer({ min: 1, max: 6 }), integer({ min: 1, max: 8 }), (seed, keys, overlap) => {
         const history = HistoryMaker.make(seed, { operations: 80, keys, overlap, lost: 0.08 });
         expect(checkLinearizable(history, exact)).toMatchObject({ kind: 'ok' });

@@ -1,6 +1,6 @@
 /** Builds a root, an intermediate, a node's certificate and both CRLs, by default in the shapes of `puppetserver ca setup`. */
 import { constants, createHash, generateKeyPairSync, sign } from 'node:crypto';
-import type { KeyPairKeyObjectResult as Keys } from 'node:crypto';
+import type { KeyObject } from 'node:crypto';
 import {
   element,
   extension,
@@ -21,6 +21,11 @@ const keyMakers = {
   ed448: () => generateKeyPairSync('ed448'),
 };
 export type KeyType = keyof typeof keyMakers;
+
+interface Keys {
+  readonly publicKey: KeyObject;
+  readonly privateKey: KeyObject;
+}
 
 /** RSA keys take long to make. */
 const keyCache = new Map<string, Keys>();
@@ -245,7 +250,7 @@ export const makePki = (shape: PkiShape): Pki => {
     name: node.name,
     leaf: certificate(node, signer, { serial: serials.leaf, extensions: ofNode }, shape.leaf),
     intermediate,
-    intermediateKey: signer.keys.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    intermediateKey: signer.keys.privateKey.export({ type: 'pkcs8', format: 'pem' }),
     trusted: [
       shape.trusted === 'root' ? '' : intermediate,
       shape.renewed === undefined

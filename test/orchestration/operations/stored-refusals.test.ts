@@ -91,9 +91,7 @@ test('a published plan is named once, and can still be previewed, scheduled and 
 
 test('a signed plan is named as such', async () => {
   const privateKey = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
-  await cluster.act(
-    publishPlans(admin, { plan: 'deploy', key: { name: 'ops', privateKey: String(privateKey) } }),
-  );
+  await cluster.act(publishPlans(admin, { plan: 'deploy', key: { name: 'ops', privateKey } }));
   await removeConfirmation('plans/deploy/published');
   expect(await cluster.act(judgeStoredPlans(admin))).toEqual([
     { kind: 'signed plan', name: 'deploy', problems: [hazard] },

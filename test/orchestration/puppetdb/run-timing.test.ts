@@ -97,8 +97,8 @@ const timelineOf = (site: Site): Timeline => {
   return { runs, states: changes.toSorted(([a], [b]) => a - b).map(([, apply]) => (state = apply(state))) };
 };
 
-test('a run that requested its catalog before the order never counts', () => {
-  fc.assert(
+test('a run that requested its catalog before the order never counts', async () => {
+  await fc.assert(
     fc.property(sites, (site) => {
       const { runs, states } = timelineOf(site);
       const tooEarly = new Set(
@@ -111,8 +111,8 @@ test('a run that requested its catalog before the order never counts', () => {
   );
 });
 
-test('once everything has arrived, all runs that started after the order count, in the order in which they ran', () => {
-  fc.assert(
+test('once everything has arrived, all runs that started after the order count, in the order in which they ran', async () => {
+  await fc.assert(
     fc.property(sites, (site) => {
       const { runs, states } = timelineOf(site);
       const expected = runs.filter(({ startMs }) => startMs > site.orderedAtMs).map(({ report }) => report);
@@ -123,8 +123,8 @@ test('once everything has arrived, all runs that started after the order count, 
   );
 });
 
-test("without facts and catalogs, a late report never counts if the node's clock is not ahead", () => {
-  fc.assert(
+test("without facts and catalogs, a late report never counts if the node's clock is not ahead", async () => {
+  await fc.assert(
     fc.property(sites, (site) => {
       const { runs } = timelineOf({ ...site, nodeSkewMs: -Math.abs(site.nodeSkewMs) });
       const { startedAfterOrder: after } = runTiming(
@@ -138,8 +138,8 @@ test("without facts and catalogs, a late report never counts if the node's clock
   );
 });
 
-test('without facts and catalogs, the reports of a node with a correct clock count however late they are', () => {
-  fc.assert(
+test('without facts and catalogs, the reports of a node with a correct clock count however late they are', async () => {
+  await fc.assert(
     fc.property(sites, (site) => {
       const { runs } = timelineOf({ ...site, nodeSkewMs: 0 });
       const { startedAfterOrder: after } = runTiming(

@@ -75,10 +75,12 @@ test('each mutation changes one place of the present code', () => {
 test.each(shortOrLong(mutations.slice(0, 1), mutations))(
   'without %s, %s fails',
   async (_, name, ...change) => {
-    const mutated: fc.IProperty<unknown> = (await mutatedProperties(...change))[name];
-    const { counterexample, errorInstance } = fc.check(mutated, { numRuns: 20_000, endOnFailure: true });
-    expect(errorInstance).toMatchObject({ code: 'ERR_ASSERTION' });
-    const sound: fc.IProperty<unknown> = properties[name];
-    fc.assert(sound, { examples: [counterexample], numRuns: 1 });
+    const mutated: fc.Property<unknown> = (await mutatedProperties(...change))[name];
+    let result: fc.RunDetails<unknown> | undefined;
+    const plugins = [() => ({ onAllRunsComplete: (details: typeof result) => void (result = details) })];
+    await fc.assert(mutated, { numRuns: 20_000, endOnFailure: true, noDefaultPlugins: true, plugins });
+    expect(result?.errorInstance).toMatchObject({ code: 'ERR_ASSERTION' });
+    const sound: fc.Property<unknown> = properties[name];
+    await fc.assert(sound, { examples: [result?.counterexample], numRuns: 1 });
   },
 );

@@ -11,12 +11,12 @@ test('many inputs are covered by one pattern for all nodes, or for each folder',
   expect([...inputCoverOf([...values, 'shared/a']).patterns]).toEqual(['shared/app/**', 'shared/a']);
 });
 
-test('the patterns are few, and match every key that an input matches', () => {
+test('the patterns are few, and match every key that an input matches', async () => {
   const segment = fc.oneof(fc.constantFrom('nodes', 'out', '*'), fc.nat(400).map(String));
   const input = fc
     .tuple(fc.array(segment, { minLength: 1, maxLength: 6 }), fc.constantFrom('', '', '/**'))
     .map(([segments, tail]) => segments.join('/') + tail);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(input, { maxLength: 600, size: 'max' }), (inputs) => {
       const patterns = [...inputCoverOf(inputs).patterns].map((text) => parsePattern(text));
       expect(patterns.length).toBeLessThanOrEqual(200);

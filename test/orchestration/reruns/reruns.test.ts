@@ -439,7 +439,7 @@ describe('no surprises', () => {
 // Promise: up-to-date-or-reported
 test(
   'once changes stop, every node is up to date or has a reason, and an idle site causes no reruns',
-  () => {
+  async () => {
     const type = fc.constantFrom('A', 'B');
     const manifest = fc.record({
       collects: fc.subarray(['A', 'B']),
@@ -495,7 +495,7 @@ test(
         expect(site.reruns).toHaveLength(length);
       },
     );
-    fc.assert(property, { seed: seedOr(64), numRuns: shortOrLong(40, 2000), endOnFailure: true });
+    await fc.assert(property, { seed: seedOr(64), numRuns: shortOrLong(40, 2000), endOnFailure: true });
   },
   shortOrLong(120_000, 1_200_000),
 );

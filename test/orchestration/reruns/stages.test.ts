@@ -42,9 +42,9 @@ describe('a change reaches its consumers in stages', () => {
     expect([site.reruns.length, ranTogether(site, ['lb1', 'lb2'])]).toEqual([9, false]);
   });
 
-  test('a pair does not run together however changes overlap', () => {
+  test('a pair does not run together however changes overlap', async () => {
     const event = fc.record({ node: fc.nat(3), seconds: fc.nat(15) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 12, size: 'max' }), (events) => {
         const site = pool(2, 2, { node_interval_ms: 0 }, { reads: ['shared/version'] });
         for (const [at, { node, seconds }] of events.entries()) {

@@ -52,9 +52,9 @@ const change = fc.record({
   inputs: fc.array(fc.nat(), { maxLength: 4 }),
 });
 
-test('labels and deadlocks that are updated incrementally equal those computed from scratch', () => {
+test('labels and deadlocks that are updated incrementally equal those computed from scratch', async () => {
   let circular = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.array(change, { minLength: 1, maxLength: 6 }), { maxLength: 30, size: 'max' }),
       fc.constantFrom(0, 4, 1000),

@@ -125,9 +125,9 @@ const knowingOnly = ({ records, keys }: Evidence, system: System, state: State):
   return graph;
 };
 
-test('in every state, exactly the waits that can never end are stuck, and verdicts let all runs end', () => {
+test('in every state, exactly the waits that can never end are stuck, and verdicts let all runs end', async () => {
   let stuck = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(systems, (system) => {
       const explorer = new Explorer(system);
       explorer.explore(beginning(system));

@@ -64,9 +64,9 @@ const shuffled = (facts: readonly Fact[], random: () => number): readonly Fact[]
     .sort((a, b) => a.place - b.place)
     .map(({ fact }) => fact);
 
-test('a graph that is updated incrementally equals one that is loaded at once, in any order', () => {
+test('a graph that is updated incrementally equals one that is loaded at once, in any order', async () => {
   let verdicts = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(systems, fc.nat(), (system, seed) => {
       const random = seededRandom(seed);
       const following = new WaitGraph();

@@ -28,8 +28,8 @@ const patternText = fc
 
 const inOrder = (keys: readonly string[]): string[] => [...new Set(keys)].sort((a, b) => (a < b ? -1 : 1));
 
-test('a walk that skips keys finds the same matches, in the same order, as one that visits every key', () => {
-  fc.assert(
+test('a walk that skips keys finds the same matches, in the same order, as one that visits every key', async () => {
+  await fc.assert(
     fc.property(patternText, fc.array(key, { maxLength: 60 }), (text, keys) => {
       const pattern = patternOf(text);
       const ordered = inOrder(keys);
@@ -82,8 +82,8 @@ describe('a walk', () => {
   });
 });
 
-test('the keys of a group are exactly the matches of one pattern', () => {
-  fc.assert(
+test('the keys of a group are exactly the matches of one pattern', async () => {
+  await fc.assert(
     fc.property(patternText, key, (text, each) => {
       const pattern = patternOf(text);
       expect(new KeyShape(pattern).groupOf(each) === groupOfPattern(pattern)).toBe(matches(pattern, each));

@@ -30,8 +30,8 @@ const principals: readonly Principal[] = [
 ];
 const asked = ['a', 'b', 'a/b', 'b/a', 'a/b/z', '*', 'a/*', '**', 'a/**'];
 
-test('a principal may do by its own policies what it may do by those of the cluster', () => {
-  fc.assert(
+test('a principal may do by its own policies what it may do by those of the cluster', async () => {
+  await fc.assert(
     fc.property(rules, rules, fc.constantFrom(...principals), (mine, others, principal) => {
       const scope = compilePolicies({
         realms: {

@@ -81,10 +81,10 @@ describe('keys', () => {
     expect(keyProblem(key)).toMatch(problem);
   });
 
-  test('a text is a valid key if and only if it follows the grammar', () => {
+  test('a text is a valid key if and only if it follows the grammar', async () => {
     const grammar = /^(?!.*(^|\/)\.{1,2}(\/|$))[A-Za-z0-9._~@:=-]{1,128}(\/[A-Za-z0-9._~@:=-]{1,128}){0,15}$/;
     const text = fc.string({ unit: fc.constantFrom('a', '.', '/', 'Z', '9', '*', 'ä', ' '), maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, (key) => {
         expect(keyProblem(key) === undefined).toBe(grammar.test(key));
         expect(isSegment(key)).toBe(grammar.test(key) && !key.includes('/'));
@@ -131,8 +131,8 @@ describe('patterns', () => {
     expect(parsed(text)).toMatchObject({ text, literalPrefix, exact });
   });
 
-  test('a pattern matches the same keys as its regular expression', () => {
-    fc.assert(
+  test('a pattern matches the same keys as its regular expression', async () => {
+    await fc.assert(
       fc.property(smallPattern, (pattern) => {
         for (const key of smallKeys) {
           expect(matches(pattern, key)).toBe(naiveMatches(pattern, key));
@@ -142,8 +142,8 @@ describe('patterns', () => {
     );
   });
 
-  test('one pattern contains another if and only if it matches all keys of the other', () => {
-    fc.assert(
+  test('one pattern contains another if and only if it matches all keys of the other', async () => {
+    await fc.assert(
       fc.property(smallPattern, smallPattern, (outer, inner) => {
         const all = smallKeys
           .filter((key) => naiveMatches(inner, key))
@@ -154,8 +154,8 @@ describe('patterns', () => {
     );
   });
 
-  test('two patterns overlap if and only if some key matches both', () => {
-    fc.assert(
+  test('two patterns overlap if and only if some key matches both', async () => {
+    await fc.assert(
       fc.property(smallPattern, smallPattern, (one, other) => {
         const common = smallKeys.some((key) => naiveMatches(one, key) && naiveMatches(other, key));
         expect(overlaps(one, other)).toBe(common);
@@ -205,8 +205,8 @@ describe('variables', () => {
   });
 
   // Promise: deny-by-default
-  test('a value becomes one literal segment, and binding never makes a pattern match more keys', () => {
-    fc.assert(
+  test('a value becomes one literal segment, and binding never makes a pattern match more keys', async () => {
+    await fc.assert(
       fc.property(
         fc.string({ unit: fc.constantFrom('a', '*', '/', '.', '$', '{', '}', 'b'), maxLength: 5 }),
         (value) => {
@@ -233,8 +233,8 @@ describe('the trie of segments', () => {
   const operation = fc.tuple(fc.boolean(), fc.constantFrom(...fewPatterns), fc.integer({ min: 0, max: 1 }));
   const fewKeys = ['a', 'b', 'a/b', 'b/a', 'a/b/a', 'b/b/a', 'a/z', 'z/b/z/z', 'z'];
 
-  test('finds exactly the pairs whose pattern matches, after any additions and removals', () => {
-    fc.assert(
+  test('finds exactly the pairs whose pattern matches, after any additions and removals', async () => {
+    await fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 30, size: 'max' }),
         fc.constantFrom(...fewKeys),

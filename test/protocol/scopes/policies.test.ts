@@ -245,14 +245,14 @@ describe('a scope', () => {
     });
   });
 
-  test('allows a key if and only if an allow matches it and no deny does', () => {
+  test('allows a key if and only if an allow matches it and no deny does', async () => {
     const pattern = fc.constantFrom('a', '*', '**', 'a/*', 'a/**', '${node}', '${node}/**', '*/b');
     const rule = fc.record({
       effect: fc.constantFrom('allow' as const, 'deny' as const),
       on: fc.array(pattern, { minLength: 1, maxLength: 2 }),
     });
     const keys = ['a', 'b', 'a/a', 'a/b', 'b/b', 'b/a', 'a/b/c', 'b/b/b'];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(rule, { maxLength: 4 }), fc.constantFrom('a', 'b', '*', ''), (rules, name) => {
         const compiled = scope(
           rules.map(({ effect, on }) => ({ [effect]: ['get'], on })),

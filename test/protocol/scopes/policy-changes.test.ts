@@ -70,7 +70,7 @@ describe('the changes between two documents', () => {
     expect(policyChanges(before, same)).toEqual([]);
   });
 
-  test('turn the old rules into the new ones when they are applied', () => {
+  test('turn the old rules into the new ones when they are applied', async () => {
     const rule: fc.Arbitrary<RuleDocument> = fc.constantFrom(
       { allow: ['get'], on: 'a' },
       { deny: ['get'], on: 'a' },
@@ -83,7 +83,7 @@ describe('the changes between two documents', () => {
       bindings: [],
     });
     const inOrder = (all: readonly unknown[]): string[] => all.map(canonicalJson).toSorted();
-    fc.assert(
+    await fc.assert(
       fc.property(rules, rules, (old, now) => {
         const changes = policyChanges(asDocument(old), asDocument(now));
         const left = inOrder(old);
@@ -108,8 +108,8 @@ describe('canonical JSON', () => {
     expect(text).toBe('{"a":{"9":true,"10":null},"b":[{"c":"x","d":1}]}');
   });
 
-  test('parses to the same data, even with names such as __proto__', () => {
-    fc.assert(
+  test('parses to the same data, even with names such as __proto__', async () => {
+    await fc.assert(
       fc.property(fc.json(), (json) => {
         const data: unknown = JSON.parse(json);
         expect(JSON.stringify(JSON.parse(canonicalJson(data)))).toBe(canonicalJson(data));

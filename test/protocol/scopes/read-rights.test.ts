@@ -49,8 +49,8 @@ const lost = (before: Scope, now: Scope): boolean =>
   );
 
 describe('readsLess', () => {
-  test('is true if a key or a pattern was allowed before and is not allowed now', () => {
-    fc.assert(
+  test('is true if a key or a pattern was allowed before and is not allowed now', async () => {
+    await fc.assert(
       fc.property(rules, variables, rules, variables, (old, oldValues, next, nextValues) => {
         const before = scopeOf(old, oldValues);
         const now = scopeOf(next, nextValues);
@@ -60,8 +60,8 @@ describe('readsLess', () => {
     );
   });
 
-  test('is false if the rules are the same, allow more, deny less, or differ only for writes', () => {
-    fc.assert(
+  test('is false if the rules are the same, allow more, deny less, or differ only for writes', async () => {
+    await fc.assert(
       fc.property(rules, rules, variables, (old, more, values) => {
         const kept = old.filter(({ deny }, index) => deny === undefined || index % 2 === 0);
         const added = more.map((one) => (one.deny === undefined ? one : { ...one, deny: ['resolve'] }));

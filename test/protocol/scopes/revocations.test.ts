@@ -65,8 +65,8 @@ describe('a revocation', () => {
   });
 });
 
-test('a list of revocations finds one that applies to the credential, if there is one', () => {
-  fc.assert(
+test('a list of revocations finds one that applies to the credential, if there is one', async () => {
+  await fc.assert(
     fc.property(fc.array(revocation, { maxLength: 8 }), credential, (list, shown) => {
       const revocations = new Revocations(list);
       const found = revocations.find(shown);

@@ -202,8 +202,8 @@ const both = (from: Drawn, prefix = ''): { scope: Scope; model: Model } => {
 
 describe('a scope', () => {
   // Promise: deny-by-default
-  test('decides about every key as the model does', () => {
-    fc.assert(
+  test('decides about every key as the model does', async () => {
+    await fc.assert(
       fc.property(drawn, fc.constantFrom(...verbs), (from, verb) => {
         const { scope, model } = both(from);
         const decided = keys.map((key) => ({
@@ -227,7 +227,7 @@ describe('a scope', () => {
 
   test.each([0, 12])(
     'decides about every pattern as the model does, also behind a common prefix of %i segments',
-    (depth) => {
+    async (depth) => {
       const prefix = 'p/'.repeat(depth);
       const asked = fc
         .tuple(
@@ -235,7 +235,7 @@ describe('a scope', () => {
           fc.constantFrom('a', 'z', '*', '**'),
         )
         .map(([head, last]) => patternOf(prefix + [...head, last].join('/')));
-      fc.assert(
+      await fc.assert(
         fc.property(
           drawn,
           fc.constantFrom(...verbs),
@@ -254,9 +254,9 @@ describe('a scope', () => {
     },
   );
 
-  test('names an allow that contains the pattern, if there is one', () => {
+  test('names an allow that contains the pattern, if there is one', async () => {
     let named = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(drawn, fc.constantFrom(...verbs), patternText, (from, verb, text) => {
         const asked = widenVariables(patternOf(text));
         const { scope, model } = both(from);
@@ -271,8 +271,8 @@ describe('a scope', () => {
     expect(named).toBeGreaterThan(200);
   });
 
-  test('allows a pattern only if it allows every key that the pattern matches', () => {
-    fc.assert(
+  test('allows a pattern only if it allows every key that the pattern matches', async () => {
+    await fc.assert(
       fc.property(drawn, patternText, (from, text) => {
         const asked = widenVariables(patternOf(text));
         const { scope } = both(from);
@@ -283,8 +283,8 @@ describe('a scope', () => {
     );
   });
 
-  test('never allows more after a deny is added', () => {
-    fc.assert(
+  test('never allows more after a deny is added', async () => {
+    await fc.assert(
       fc.property(drawn, patternText, (from, text) => {
         const { scope: before } = both(from);
         const { scope: after } = both({
@@ -300,8 +300,8 @@ describe('a scope', () => {
     );
   });
 
-  test('names the rule that decided, and this rule alone leads to the same decision', () => {
-    fc.assert(
+  test('names the rule that decided, and this rule alone leads to the same decision', async () => {
+    await fc.assert(
       fc.property(drawn, fc.constantFrom(...keys), (from, key) => {
         const { scope } = both(from);
         const { allowed, rule: deciding } = scope.explain('get', key);

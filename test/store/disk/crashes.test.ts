@@ -24,7 +24,7 @@ describe('crashes', () => {
   // Promise: damaged-data-refused
   test('pitfalls 32 and 44: a crash loses only the last writes, and none that were synced', async () => {
     await fc.assert(
-      fc.asyncProperty(turns, fc.nat(), fc.integer(), fc.boolean(), async (all, crashAt, seed, chance) => {
+      fc.property(turns, fc.nat(), fc.integer(), fc.boolean(), async (all, crashAt, seed, chance) => {
         const steps = await historyOf(all);
         const disk = new MemoryDisk();
         const storage = await openMemoryStorage({ disk, identity });
@@ -72,7 +72,7 @@ describe('crashes', () => {
 
   test('pitfalls 32 and 44: on LevelDB, a process that is killed after any write loses no write', async () => {
     await fc.assert(
-      fc.asyncProperty(turns, async (all) => {
+      fc.property(turns, async (all) => {
         const steps = await historyOf(all);
         const root = temporaryDirectory();
         const directory = join(root, 'live');

@@ -116,7 +116,7 @@ describe('damaged files', () => {
       expect(names.length).toBeGreaterThan(0);
       let refused = 0;
       await fc.assert(
-        fc.asyncProperty(fc.nat(), fc.nat(), fc.nat({ max: 7 }), async (file, at, bit) => {
+        fc.property(fc.nat(), fc.nat(), fc.nat({ max: 7 }), async (file, at, bit) => {
           const name = names[file % names.length] ?? '';
           const size = readFileSync(join(sample.directory, name)).length;
           const outcome = await afterDamage(root, sample, (directory) => {

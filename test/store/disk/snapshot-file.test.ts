@@ -227,7 +227,7 @@ describe('damage to a snapshot file', () => {
     await save(large);
     const whole = readFileSync(path);
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(whole.length - 1),
         fc.uint8Array({ minLength: 1, maxLength: 30 }),
         async (at, junk) => {

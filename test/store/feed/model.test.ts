@@ -425,8 +425,8 @@ class World {
 
 describe('compared with a simple model', () => {
   // Promise: subscriptions-without-gaps
-  test('every await gets the right answer, and every subscription gets all changes in order, without gaps or repetitions', () => {
-    fc.assert(
+  test('every await gets the right answer, and every subscription gets all changes in order, without gaps or repetitions', async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { minLength: 20, maxLength: 120, size: 'max' }),
         fc.constantFrom(1, 60, 200, 5000),

@@ -169,7 +169,7 @@ describe('a reader that is slower than the writers', () => {
     expect(site.caughtUpWith?.size).toBe(some.length);
   });
 
-  test('has exactly a state of the store at the end of each pass, beside other readers', () => {
+  test('has exactly a state of the store at the end of each pass, beside other readers', async () => {
     const key = fc.oneof(
       fc.nat(11).map((index) => `k/${index}`),
       fc.constant('other'),
@@ -180,7 +180,7 @@ describe('a reader that is slower than the writers', () => {
       { weight: 4, arbitrary: fc.constant('read' as const) },
       { weight: 1, arbitrary: fc.constant('another reader' as const) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 40, maxLength: 200, size: 'max' }), (steps) => {
         const site = new Site(100);
         for (const first of keys.slice(0, 12)) site.write(set(first, 'first'));

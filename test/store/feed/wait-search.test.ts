@@ -15,7 +15,7 @@ const textOf = ({ gateway, connection, request }: WaitCursor): string =>
   `${gateway}.${connection}.${request}`;
 
 describe('a search for open awaits', () => {
-  test('finds each matching await once, in order, whatever the size of its steps and pages', () => {
+  test('finds each matching await once, in order, whatever the size of its steps and pages', async () => {
     const key = fc.constantFrom('a/x', 'a/y', 'b/x', 'b/y');
     const wait = fc.record({
       gateway: fc.integer({ min: 0, max: 2 }),
@@ -25,7 +25,7 @@ describe('a search for open awaits', () => {
     });
     const all = fc.uniqueArray(wait, { maxLength: 40, selector: textOf });
     const size = fc.integer({ min: 1, max: 7 });
-    fc.assert(
+    await fc.assert(
       fc.property(all, size, size, fc.constantFrom('**', 'a/*', 'b/x'), (waits, limit, visits, text) => {
         const feed = new Feed({ source: new FakeSource() });
         for (const { keys, ...place } of waits) feed.await({ ...place, alternatives: [keys] }, 5000);

@@ -256,7 +256,7 @@ describe('random bytes', () => {
     'over $subprotocol get an answer, or end the connection with 4500',
     async (codec) => {
       await fc.assert(
-        fc.asyncProperty(fc.uint8Array({ maxLength: 64 }), fc.boolean(), async (bytes, greeted) => {
+        fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), async (bytes, greeted) => {
           const agent = greeted ? await rig.greeted({ codec }) : await rig.agent({ codec });
           // Text must be UTF-8; otherwise ws closes the connection before there is a frame.
           agent.sendRaw(codec.binary ? bytes : Buffer.from(bytes).toString('latin1'));

@@ -183,7 +183,7 @@ describe('the memory of one principal', () => {
   test('is free again after any sequence of requests', async () => {
     await start(64 * mebibyte);
     const kinds = fc.constantFrom('get', 'await', 'subscribe', 'cancel', 'answer' as const);
-    const [steps] = fc.sample(
+    const [steps] = await fc.sample(
       fc.array(fc.tuple(kinds, fc.integer({ min: 1, max: 60 })), { minLength: 400, maxLength: 400 }),
       {
         seed: 7,

@@ -242,9 +242,9 @@ describe('under any policies', () => {
   };
 
   // Promise: hidden-keys
-  test('neither the pages of a list nor their work depend on other keys', () => {
+  test('neither the pages of a list nor their work depend on other keys', async () => {
     let allowed = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(drawn, keys, fc.integer({ min: 1, max: 3 }), ({ scope, asked }, drawnKeys, limit) => {
         const everything = [...new Set(drawnKeys)].sort((a, b) => (a < b ? -1 : 1));
         const visible = everything.filter((key) => scope.allows('list', key));
@@ -265,8 +265,8 @@ describe('under any policies', () => {
     expect(allowed).toBeGreaterThan(500);
   });
 
-  test('nor does the beginning of a subscription with few keys', () => {
-    fc.assert(
+  test('nor does the beginning of a subscription with few keys', async () => {
+    await fc.assert(
       fc.property(drawn, keys, ({ scope, asked }, drawnKeys) => {
         const everything = [...new Set(drawnKeys)];
         const visible = everything.filter((key) => scope.allows('subscribe', key));

@@ -123,7 +123,7 @@ describe('the outbox', () => {
     expect(pushes.map(({ catchingUpTo }) => catchingUpTo)).toEqual(targets);
   });
 
-  test('keeps the order over any sequence of answers, pushes and room', () => {
+  test('keeps the order over any sequence of answers, pushes and room', async () => {
     const step = fc.oneof(
       fc.record({
         kind: fc.constant('add' as const),
@@ -132,7 +132,7 @@ describe('the outbox', () => {
       }),
       fc.record({ kind: fc.constant('take' as const), bytes: fc.integer({ min: 0, max: 500_000 }) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         const { socket, outbox, sent, revisions, taken } = make();
         let added = 0;
@@ -187,7 +187,7 @@ describe('the outbox', () => {
     expect(outbox.congested).toBe(false);
   });
 
-  test('never underestimates the size of an answer', () => {
+  test('never underestimates the size of an answer', async () => {
     const text = fc.string({ maxLength: 50 });
     const futures = fc.array(
       fc.record({
@@ -197,7 +197,7 @@ describe('the outbox', () => {
       }),
       { maxLength: 5 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(futures, (parts) => {
         const made = parts.map(({ bytes, message, number }): Future => {
           const base = {
@@ -265,8 +265,8 @@ describe('the outbox', () => {
 });
 
 describe('the reason in a close frame', () => {
-  test('has at most 123 bytes, and is cut between characters', () => {
-    fc.assert(
+  test('has at most 123 bytes, and is cut between characters', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme', maxLength: 200 }), (text) => {
         fc.pre(!text.includes('\ufffd') && !/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u.test(text));
         const reason = closeReason(text);

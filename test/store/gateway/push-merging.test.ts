@@ -48,9 +48,9 @@ const unshared = ({ subscription, changes, revision, caughtUp, catchingUpTo }: S
   ...(catchingUpTo !== undefined && { catchingUpTo }),
 });
 
-test('each subscription gets its own changes in order', () => {
+test('each subscription gets its own changes in order', async () => {
   let shared = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
       const source = new FakeSource();
       const feed = new Feed({ source, windowBytes: 300 });

@@ -298,13 +298,13 @@ describe('the name in a token', () => {
   });
 
   // Promise: two-subjects-never-share-a-name-by-accident
-  test('is encoded so that the subject can be recovered', () => {
+  test('is encoded so that the subject can be recovered', async () => {
     const named = tokenNamer({ other_names: 'encode' });
     const unit = fc.oneof(
       fc.constantFrom('=', '2', 'F', 'u', '/', '\ud800'),
       fc.nat(0xffff).map((code) => String.fromCharCode(code)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit, minLength: 1, maxLength: 8 }), (subject) => {
         const result = named(subject);
         const name = 'name' in result ? result.name : '';

@@ -28,8 +28,8 @@ const codeOf = (run: () => unknown): string => {
 };
 
 describe('codec', () => {
-  test('every frame decodes to the same frame that was encoded', () => {
-    fc.assert(
+  test('every frame decodes to the same frame that was encoded', async () => {
+    await fc.assert(
       fc.property(frames, (frame) => {
         const encoded = encodeFrame(frame);
         expect(encoded.readUInt32BE(0)).toBe(encoded.length - 4);
@@ -39,8 +39,8 @@ describe('codec', () => {
     );
   });
 
-  test('arbitrary bytes decode to a frame or fail with PROTOCOL_ERROR', () => {
-    fc.assert(
+  test('arbitrary bytes decode to a frame or fail with PROTOCOL_ERROR', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         expect(['accepted', 'PROTOCOL_ERROR']).toContain(codeOf(() => decodeFrame(bytes)));
       }),
@@ -48,9 +48,9 @@ describe('codec', () => {
     );
   });
 
-  test('a frame with a few changed bytes decodes to a frame or fails with PROTOCOL_ERROR', () => {
+  test('a frame with a few changed bytes decodes to a frame or fails with PROTOCOL_ERROR', async () => {
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         frames,
         fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 4 }),
@@ -104,12 +104,12 @@ describe('codec', () => {
       { maxKeys: 5 },
     ),
   })).node;
-  test('arbitrary protobuf messages decode to a frame or fail with PROTOCOL_ERROR', () => {
-    fc.assert(
+  test('arbitrary protobuf messages decode to a frame or fail with PROTOCOL_ERROR', async () => {
+    await fc.assert(
       fc.property(fc.array(tree, { maxLength: 3 }), (raft) => {
         let bytes: Uint8Array;
         try {
-          bytes = messages.peer.PeerFrame.encode({ raft }).finish();
+          bytes = messages.peer.PeerFrame.encode({ raft: raft as object[] }).finish();
         } catch {
           return; // protobuf cannot encode this message
         }
@@ -222,8 +222,8 @@ describe('codec', () => {
 });
 
 describe('framing', () => {
-  test('frames are complete, however the stream is split into chunks', () => {
-    fc.assert(
+  test('frames are complete, however the stream is split into chunks', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 8 }),
         fc.array(fc.integer({ min: 1, max: 30 })),

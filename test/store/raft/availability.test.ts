@@ -85,9 +85,9 @@ test(
   {
     timeout: 2000 * runs,
   },
-  () => {
+  async () => {
     const chances = fc.array(fc.nat(1000), { minLength: 12, maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(script, chances, (played, [how = 0, many = 0, ...whom]) => {
         const { cluster } = play(played, true);
         cluster.heal();

@@ -60,8 +60,8 @@ const joint: Configuration = {
 };
 
 describe('the way from one configuration to another', () => {
-  test('has at most one step in between, ends at the wanted members, and quorums of neighbours overlap', () => {
-    fc.assert(
+  test('has at most one step in between, ends at the wanted members, and quorums of neighbours overlap', async () => {
+    await fc.assert(
       fc.property(simple, simple, (from, to) => {
         const first = configurationTowards(from, to.voters, to.learners);
         checkConfiguration(first);
@@ -78,8 +78,8 @@ describe('the way from one configuration to another', () => {
   });
 
   // Promise: safe-member-changes
-  test('only allows a next configuration whose quorums overlap, so not two changes in one step', () => {
-    fc.assert(
+  test('only allows a next configuration whose quorums overlap, so not two changes in one step', async () => {
+    await fc.assert(
       fc.property(simple, simple, (a, b) => {
         if (mayFollow(a, b)) expect(quorumsMeet(a, b)).toBe(true);
       }),
@@ -104,8 +104,8 @@ describe('the way from one configuration to another', () => {
 });
 
 describe('a configuration', () => {
-  test('survives encoding and decoding, and equal ones have equal bytes', () => {
-    fc.assert(
+  test('survives encoding and decoding, and equal ones have equal bytes', async () => {
+    await fc.assert(
       fc.property(simple, simple, (from, to) => {
         const configuration = configurationTowards(from, to.voters, to.learners);
         const bytes = encodeConfiguration(configuration);

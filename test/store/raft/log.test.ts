@@ -34,8 +34,8 @@ const risingTerms = fc
   .map((terms) => terms.sort((a, b) => a - b));
 
 describe('the log', () => {
-  test('finds the last place where another log may agree', () => {
-    fc.assert(
+  test('finds the last place where another log may agree', async () => {
+    await fc.assert(
       fc.property(
         risingTerms,
         fc.integer({ min: 10, max: 35 }),
@@ -52,7 +52,7 @@ describe('the log', () => {
     );
   });
 
-  test('keeps its sums and bounds through appends, truncations, commits, writes and compactions', () => {
+  test('keeps its sums and bounds through appends, truncations, commits, writes and compactions', async () => {
     const step = fc.record({
       kind: fc.constantFrom(
         'append',
@@ -66,7 +66,7 @@ describe('the log', () => {
       ),
       amount: fc.nat(20),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         const log = logOf([3, 4]);
         let sequence = 0;
@@ -100,9 +100,9 @@ describe('the log', () => {
 });
 
 describe('the window of appends', () => {
-  test('counts its messages and bytes exactly, however it is filled and freed', () => {
+  test('counts its messages and bytes exactly, however it is filled and freed', async () => {
     const step = fc.record({ kind: fc.constantFrom('add', 'add', 'free', 'reset'), amount: fc.nat(9) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
         const window = new Inflights(5, 30);
         let model: { last: number; bytes: number }[] = [];

@@ -24,9 +24,9 @@ const isQuorum = ({ voters, votersOutgoing }: Configuration, has: (id: MemberId)
   isMajority(voters, has) && isMajority(votersOutgoing, has);
 
 describe('quorums', () => {
-  test('pitfall 30: an index is reached exactly if a quorum of each half has reached it', () => {
+  test('pitfall 30: an index is reached exactly if a quorum of each half has reached it', async () => {
     const values = fc.array(fc.integer({ min: 0, max: 12 }), { minLength: 10, maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(configurations, values, (configuration, valueById) => {
         const valueOf = (id: MemberId): number => valueById[id] ?? 0;
         let expected = 0;
@@ -38,9 +38,9 @@ describe('quorums', () => {
     );
   });
 
-  test('a vote is won by a quorum of yes votes, and lost as soon as that is impossible', () => {
+  test('a vote is won by a quorum of yes votes, and lost as soon as that is impossible', async () => {
     const votes = fc.array(fc.constantFrom(true, false, undefined), { minLength: 10, maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(configurations, votes, (configuration, voteById) => {
         const won = isQuorum(configuration, (id) => voteById[id] === true);
         const possible = isQuorum(configuration, (id) => voteById[id] !== false);
@@ -50,9 +50,9 @@ describe('quorums', () => {
     );
   });
 
-  test('any two quorums of a configuration have a member in common', () => {
+  test('any two quorums of a configuration have a member in common', async () => {
     const sets = fc.tuple(fc.nat(1023), fc.nat(1023));
-    fc.assert(
+    await fc.assert(
       fc.property(configurations, sets, (configuration, [a, b]) => {
         const wins = (set: number) => voteResult(configuration, (id) => ((set >> id) & 1) === 1) === 'won';
         fc.pre(wins(a) && wins(b));

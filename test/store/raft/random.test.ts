@@ -5,8 +5,8 @@ import { play, runs, script, seed } from './support/random-scripts.ts';
 
 const timeout = 2000 * runs;
 
-const runScripts = (withChanges: boolean): void => {
-  fc.assert(
+const runScripts = async (withChanges: boolean): Promise<void> => {
+  await fc.assert(
     fc.property(script, (played) => {
       const { cluster, reads } = play(played, withChanges);
       cluster.convergeOrFail();
@@ -30,12 +30,12 @@ const runScripts = (withChanges: boolean): void => {
 
 describe('random scripts', () => {
   // Promise: total-order
-  test('stay safe under random faults, and converge when the faults end', { timeout }, () => {
-    runScripts(false);
+  test('stay safe under random faults, and converge when the faults end', { timeout }, async () => {
+    await runScripts(false);
   });
 
   // Promise: safe-member-changes
-  test('stay safe while members change too, and finish every change', { timeout }, () => {
-    runScripts(true);
+  test('stay safe while members change too, and finish every change', { timeout }, async () => {
+    await runScripts(true);
   });
 });

@@ -15,8 +15,8 @@ const sizes = fc.array(fc.oneof(fc.nat(300), fc.nat(64 * KiB), fc.nat(512 * KiB)
   maxLength: 400,
 });
 
-test('pitfall 42: the log is shortened automatically in steps of limited size, and keeps the configured number of bytes', () => {
-  fc.assert(
+test('pitfall 42: the log is shortened automatically in steps of limited size, and keeps the configured number of bytes', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 4 * KiB, max: 8 * MiB }), sizes, (retainBytes, payloads) => {
       const policy = new CompactionPolicy(retainBytes);
       const lengths: number[] = [];

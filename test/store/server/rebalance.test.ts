@@ -36,8 +36,8 @@ describe('the plan of a rebalance', () => {
     expect(after(loadsOf(1052, 1000, 948))).toEqual([1000, 1000, 1000]);
   });
 
-  test('keeps the total number of agents, makes all servers equal, and moves no more agents than necessary', () => {
-    fc.assert(
+  test('keeps the total number of agents, makes all servers equal, and moves no more agents than necessary', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 20_000 }), { minLength: 2, maxLength: 9 }), (agents) => {
         const loads = loadsOf(...agents);
         const moved = sum([...planMoves(loads).values()].flat().map((move) => move.agents));

@@ -55,8 +55,8 @@ describe('the wanted members', () => {
     ids,
     fc.integer({ min: 1, max: 8 }),
     ids,
-    fc.infiniteStream(fc.nat(2)),
-    fc.infiniteStream(fc.boolean()),
+    fc.iterator(fc.nat(2)),
+    fc.iterator(fc.boolean()),
   ])(
     'never vote and learn at once, are sorted, and once they are the members nothing more is wanted',
     (members, voterCount, recorded, wishes, mayVote) => {

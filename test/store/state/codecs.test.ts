@@ -81,8 +81,8 @@ const generated = ({
   }).finish();
 };
 
-test('a write is encoded to the same bytes as by the generated code, and decodes to the same write', () => {
-  fc.assert(
+test('a write is encoded to the same bytes as by the generated code, and decodes to the same write', async () => {
+  await fc.assert(
     fc.property(command, (write) => {
       const bytes = generated(write);
       expect(Buffer.from(encodeCommand(write)).equals(bytes)).toBe(true);
@@ -92,8 +92,8 @@ test('a write is encoded to the same bytes as by the generated code, and decodes
   );
 });
 
-test('an entry with writes and another command decodes to the same entry', () => {
-  fc.assert(
+test('an entry with writes and another command decodes to the same entry', async () => {
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 5 }), whole, (writes, timeMs) => {
       const other: Command = {
         kind: 'server_lost',
@@ -110,7 +110,7 @@ test('an entry with writes and another command decodes to the same entry', () =>
   );
 });
 
-test('with one byte changed, both decoders return the same command or both refuse it', () => {
+test('with one byte changed, both decoders return the same command or both refuse it', async () => {
   const read = <T>(decode: () => T): T | 'refused' => {
     try {
       return decode();
@@ -118,7 +118,7 @@ test('with one byte changed, both decoders return the same command or both refus
       return 'refused';
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(command, fc.nat(), fc.nat(255), (write, at, to) => {
       const bytes = Buffer.from(encodeCommand(write));
       bytes[at % bytes.length] = to;

@@ -30,8 +30,8 @@ const keysOf = (order: KeyOrder, table: FutureTable): string[] => {
   return keys;
 };
 
-test('both orders of keys have exactly their keys, although forgotten deletions give their rows to other keys', () => {
-  fc.assert(
+test('both orders of keys have exactly their keys, although forgotten deletions give their rows to other keys', async () => {
+  await fc.assert(
     fc.property(fc.integer(), fc.integer({ min: 1, max: 3000 }), (seed, space) => {
       const random = randomFrom(seed);
       const table = new FutureTable(new ExpiryGroups(), new RunningTotal());

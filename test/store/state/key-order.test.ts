@@ -39,14 +39,14 @@ const segment = fc.constantFrom('a', 'a-b', 'b', 'out');
 const key = fc.array(segment, { minLength: 1, maxLength: 4 }).map((segments) => segments.join('/'));
 const texts = ['*/out', 'a/*', 'a/*/**', '*/b/*', '*/**', 'b/*/out/**'];
 
-test('a group has exactly the matching keys in order, even if keys are added and deleted while it is built', () => {
+test('a group has exactly the matching keys in order, even if keys are added and deleted while it is built', async () => {
   const step = fc.record({
     key,
     what: fc.constantFrom('add', 'add', 'add', 'delete', 'ask'),
     asked: fc.constantFrom(...texts),
   });
   let made = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 120, size: 'max' }),
       fc.integer({ min: 1, max: 5 }),
@@ -81,8 +81,8 @@ test('a group has exactly the matching keys in order, even if keys are added and
   expect(made).toBeGreaterThan(1000);
 });
 
-test('keys are read in order after any number of additions and deletions', () => {
-  fc.assert(
+test('keys are read in order after any number of additions and deletions', async () => {
+  await fc.assert(
     fc.property(fc.integer(), fc.integer({ min: 1, max: 20_000 }), (seed, space) => {
       const random = randomFrom(seed);
       const order = new Order();

@@ -62,8 +62,8 @@ test('only versions that a pin has yet to read count towards the limit, past whi
   expect(cluster.store.pin(patterns, 0).isLost()).toBe(false);
 });
 
-test('a revision list returns what was added after a revision, in order', () => {
-  fc.assert(
+test('a revision list returns what was added after a revision, in order', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.nat(2000), { maxLength: 2000, size: 'max' }),
       fc.nat(2000),

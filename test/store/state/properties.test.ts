@@ -123,9 +123,9 @@ const membersOf = (store: Store): unknown =>
     ]),
   );
 
-test('the store has the same results, futures, members and changes as the model', () => {
+test('the store has the same results, futures, members and changes as the model', async () => {
   let settled = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       history,
       fc.integer({ min: 1, max: 4 }),
@@ -169,8 +169,8 @@ test('the store has the same results, futures, members and changes as the model'
 });
 
 // Promise: total-order
-test('two stores that apply the same log have the same state', () => {
-  fc.assert(
+test('two stores that apply the same log have the same state', async () => {
+  await fc.assert(
     fc.property(history, (turns) => {
       const leader = new Store(smallWorld);
       const log = play(leader, turns);
@@ -185,8 +185,8 @@ test('two stores that apply the same log have the same state', () => {
   );
 });
 
-test('a snapshot from any point of the log, followed by the rest of the log, leads to the same state', () => {
-  fc.assert(
+test('a snapshot from any point of the log, followed by the rest of the log, leads to the same state', async () => {
+  await fc.assert(
     fc.property(history, fc.nat(), fc.nat({ max: 2 }), (turns, cut, deferredMax) => {
       const whole = new Store(smallWorld);
       const disk = new Map<string, Uint8Array>();
@@ -244,8 +244,8 @@ const totalOf = (disk: ReadonlyMap<string, Uint8Array>): Store['writtenTotal'] =
 };
 
 // Promise: damaged-data-refused
-test('a store knows what the records on its disk add up to, after each write and after loading them', () => {
-  fc.assert(
+test('a store knows what the records on its disk add up to, after each write and after loading them', async () => {
+  await fc.assert(
     fc.property(history, fc.integer({ min: 1, max: 9 }), fc.nat({ max: 2 }), (turns, every, deferredMax) => {
       const disk = new Map<string, Uint8Array>();
       let store = new Store(smallWorld);
@@ -269,8 +269,8 @@ test('a store knows what the records on its disk add up to, after each write and
 });
 
 // Promise: consistent-snapshots
-test('a snapshot from memory has the state of its moment, in the order of the keys, however late it is read', () => {
-  fc.assert(
+test('a snapshot from memory has the state of its moment, in the order of the keys, however late it is read', async () => {
+  await fc.assert(
     fc.property(history, fc.nat(), (turns, cut) => {
       const whole = new Store(smallWorld);
       const at = 1 + (cut % turns.length);
@@ -299,8 +299,8 @@ test('a snapshot from memory has the state of its moment, in the order of the ke
 });
 
 // Promise: settled-once
-test('a future is settled at most once in a generation, and generations only grow, even after a deletion', () => {
-  fc.assert(
+test('a future is settled at most once in a generation, and generations only grow, even after a deletion', async () => {
+  await fc.assert(
     fc.property(history, (turns) => {
       const outcomes = new Map<string, string>();
       const latest = new Map<string, number>();
@@ -331,8 +331,8 @@ test('a future is settled at most once in a generation, and generations only gro
   );
 });
 
-test('a repeated write or command about members has no effect and gets the same answer', () => {
-  fc.assert(
+test('a repeated write or command about members has no effect and gets the same answer', async () => {
+  await fc.assert(
     fc.property(history, (turns) => {
       const once = new Store(smallWorld);
       const twice = new Store(smallWorld);
@@ -357,9 +357,9 @@ test('a repeated write or command about members has no effect and gets the same 
   );
 });
 
-test('the id of a member is never used for another one', () => {
+test('the id of a member is never used for another one', async () => {
   let given = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(history, (turns) => {
       /** The name of each member ever seen, by id. `over` has the ids of those that have left. */
       const names = new Map<number, string>();

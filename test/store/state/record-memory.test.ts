@@ -11,14 +11,14 @@ const read = (memory: RecordMemory, row: number): string | undefined => {
   return place?.bytes.toString('latin1', place.from, place.to);
 };
 
-test('each row has its latest record, whatever was replaced, removed and tidied before', () => {
+test('each row has its latest record, whatever was replaced, removed and tidied before', async () => {
   const size = fc.oneof(fc.nat(40), fc.nat(3000), fc.constant(200_000));
   const step = fc.oneof(
     { weight: 6, arbitrary: fc.record({ put: fc.nat(60), size }) },
     { weight: 2, arbitrary: fc.record({ remove: fc.nat(60) }) },
     { weight: 2, arbitrary: fc.constant('tidy' as const) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 600, size: 'max' }), (steps) => {
       const memory = new RecordMemory();
       const model = new Map<number, string>();

@@ -15,9 +15,9 @@ const sorted = (
 const expected = (revisions: readonly number[]): readonly number[] =>
   [...revisions.keys()].sort((one, other) => (revisions[one] ?? 0) - (revisions[other] ?? 0));
 
-test('rows are sorted by revision, and rows of one revision keep their order', () => {
+test('rows are sorted by revision, and rows of one revision keep their order', async () => {
   const revision = fc.oneof(fc.nat(3), fc.nat(200_000), fc.maxSafeNat());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(revision), (revisions) => {
       expect(sorted(revisions).rows).toEqual(expected(revisions));
     }),

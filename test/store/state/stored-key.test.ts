@@ -46,10 +46,10 @@ const pending = fc.record(
   { requiredKeys: ['state', 'contentType', 'sensitive'] },
 );
 
-test('a future is read from memory as it was written, and usually its value is not copied', () => {
+test('a future is read from memory as it was written, and usually its value is not copied', async () => {
   const facts = fc.record({ key, generation: number, revision: number, producer: name, changedAtMs: number });
   const rest = fc.record({ createdRevision: number, payer: fc.option(name, { nil: undefined }) });
-  fc.assert(
+  await fc.assert(
     fc.property(
       facts,
       fc.oneof(resolved, rejected, pending),
@@ -114,9 +114,9 @@ test('a record with numbers that are never written so is left to the general rea
   expect(decodeKeyRecord('f/a', other)).toMatchObject({ future: { sensitive: true }, isCanonical: false });
 });
 
-test('stored keys are in the order of their texts', () => {
+test('stored keys are in the order of their texts', async () => {
   const text = fc.string({ unit: fc.constantFrom('!', '/', 'a', 'b', '~'), minLength: 1, maxLength: 9 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, text, fc.nat(9), (start, one, other, from) => {
       const record = new KeyRecord(`${start}${one}`, 0);
       record.future = {

@@ -139,10 +139,10 @@ describe('strict quotas', () => {
     key.map((of) => op.touch(of, 50)),
   );
 
-  test('count exactly the stored bytes, after any history and after a restart', () => {
+  test('count exactly the stored bytes, after any history and after a restart', async () => {
     const limit = 12;
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.record({ operation, who: fc.constantFrom(1, 2), laterMs: fc.constantFrom(0, 0, 20) }), {
           maxLength: 40,

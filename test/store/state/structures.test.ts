@@ -16,8 +16,8 @@ describe('ordered rows', () => {
     (number: number) => 'a'.repeat(number % 70) + 'b'.repeat(Math.floor(number / 70)),
   ];
 
-  test('behave like a sorted set, although free rows get other keys', () => {
-    fc.assert(
+  test('behave like a sorted set, although free rows get other keys', async () => {
+    await fc.assert(
       fc.property(
         fc.integer(),
         fc.integer({ min: 10, max: 4000 }),
@@ -84,8 +84,8 @@ describe('a row table', () => {
     ['with few keys', fc.string({ maxLength: 1 }), 500],
     ['with many keys, for which it grows', fc.nat(3000).map(String), 4000],
     ['with keys that were chosen to have the same hash', ofOneHash, 500],
-  ])('finds the row of each key, %s', (_, key, maxLength) => {
-    fc.assert(
+  ])('finds the row of each key, %s', async (_, key, maxLength) => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(key, fc.integer({ min: 0, max: 3 })), { maxLength, size: 'max' }),
         (steps) => {
@@ -113,12 +113,12 @@ describe('a row table', () => {
   });
 });
 
-test('remembered answers are sorted by sequence number, and the lowest ones can be forgotten', () => {
+test('remembered answers are sorted by sequence number, and the lowest ones can be forgotten', async () => {
   const step = fc.oneof(
     fc.record({ set: fc.oneof(fc.nat(30), fc.constant(2 ** 50)) }),
     fc.record({ forgetBelow: fc.oneof(fc.nat(30), fc.constant(2 ** 50 + 1)) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
       const answers = new RememberedAnswers();
       const model = new Map<number, Answer>();
@@ -142,8 +142,8 @@ test('remembered answers are sorted by sequence number, and the lowest ones can 
 });
 
 describe('revision index', () => {
-  test('has each row once, at its latest revision, and finds all rows after a given revision', () => {
-    fc.assert(
+  test('has each row once, at its latest revision, and finds all rows after a given revision', async () => {
+    await fc.assert(
       fc.property(
         fc.integer(),
         fc.integer({ min: 1, max: 3000 }),
@@ -193,7 +193,7 @@ describe('revision index', () => {
 });
 
 describe('timers of rows', () => {
-  test('returns each timer once, with the first call at or after its instant, and no cancelled timer', () => {
+  test('returns each timer once, with the first call at or after its instant, and no cancelled timer', async () => {
     const instants = fc.oneof(
       // So that a row gets the instant that it had before.
       fc.constant(0),
@@ -213,7 +213,7 @@ describe('timers of rows', () => {
       fc.record({ kind: fc.constant('back' as const), by: fc.integer({ min: 0, max: 300 }) }),
       fc.record({ kind: fc.constant('rearm' as const) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 2 ** 41 }),
         fc.array(step, { maxLength: 80, size: 'max' }),

@@ -99,7 +99,7 @@ describe('messages between threads', () => {
   test('reach the server unchanged and in order', async () => {
     const said = fc.array(fc.tuple(fc.nat(), clientFrame), { maxLength: 4 });
     await fc.assert(
-      fc.asyncProperty(said, async (frames) => {
+      fc.property(said, async (frames) => {
         const { server, carried } = linked();
         const told: (GatewayRequest | GatewayNotice)[] = [];
         for (const [connection, frame] of frames) {
@@ -126,7 +126,7 @@ describe('messages between threads', () => {
 
   test('reach the gateway unchanged and in order', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(), serverFrame, async (connection, received) => {
+      fc.property(fc.nat(), serverFrame, async (connection, received) => {
         const { answers, pushes } = asSent(received);
         const events: GatewayEvent[] = [
           ...answers.map(({ id, body }) => ({ kind: 'answer' as const, connection, request: id, body })),

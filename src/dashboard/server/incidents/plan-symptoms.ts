@@ -4,7 +4,6 @@
  * A symptom is one observed problem. The dashboard groups symptoms into incidents: by their `subject`, and by the subjects that they list
  * in `because` as possible root causes.
  */
-import { groupBy } from '../../../lib/collections/index.ts';
 import {
   holdersAndWaiters,
   turnAdvice,
@@ -137,7 +136,7 @@ const failureHeadlines = (
 /** The symptoms of a run in progress. */
 export const symptomsOfRun = (run: RunState): readonly Symptom[] => {
   const { steps } = run.view();
-  const copies = groupBy(steps, ({ name }) => parseStepName(name).shared);
+  const copies = Map.groupBy(steps, ({ name }) => parseStepName(name).shared);
   const failures = [...copies.values()].flatMap((copiesOfStep) => nodeFailureSymptoms(run, copiesOfStep));
   const turnWaits = steps.flatMap((step) => turnWaitSymptom(run, step, failures) ?? []);
   const symptoms = [...failures, ...turnWaits];

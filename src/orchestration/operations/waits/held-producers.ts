@@ -4,7 +4,6 @@
  * For example, a canary awaits a value of web2, whose `agent` step comes after the canary's. The plan cannot reach that step, and no rerun
  * overtakes the plan, so nothing is working on the value.
  */
-import { groupBy } from '../../../lib/collections/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import { isLoop, concurrencyOf, isOutcome, type PlanView, type Step } from '../../plans/model/index.ts';
 import { dependenciesOf, runsAgent, type RunFacts } from '../../plans/engine/index.ts';
@@ -54,7 +53,7 @@ const unfinishedStepsByNode = (
       .filter(({ status }) => !isOutcome(status))
       .map(({ node, status }) => ({ node, step, isWaiting: status === 'waiting' })),
   );
-  return groupBy(unfinished, ({ node }) => node);
+  return Map.groupBy(unfinished, ({ node }) => node);
 };
 
 /** By producer. `records` are the waiting records of all nodes. */

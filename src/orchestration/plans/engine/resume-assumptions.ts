@@ -1,5 +1,4 @@
 /** What a resumed run assumes of the nodes that were left half-way (`half-way.ts`): that nobody has touched them since. */
-import { groupBy } from '../../../lib/collections/index.ts';
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { namesText, shortened } from '../../../lib/values/index.ts';
 import {
@@ -101,7 +100,7 @@ const warningOf = (nodes: readonly string[], { at, omitted }: Continuation): str
 
 /** For the run that `resumedRun` returns. Nodes that continue alike share a warning. */
 export const halfWayWarnings = (run: PlanRun): readonly string[] => {
-  const groups = groupBy(halfWayNodesOf(run), ({ at, omitted }) => [at, ...omitted].join('/'));
+  const groups = Map.groupBy(halfWayNodesOf(run), ({ at, omitted }) => [at, ...omitted].join('/'));
   return [...groups.values()].flatMap((group) => {
     const nodes = [...new Set(group.map(({ node }) => node))];
     return group[0] === undefined ? [] : [escapeForTerminal(warningOf(nodes, group[0]))];
@@ -142,7 +141,7 @@ const adviceFor = (halfWay: readonly HalfWayNode[]): string => {
  */
 export const adviceOnRepeatedSteps = (run: PlanRun): ReadonlyMap<string, string> => {
   const advice = new Map<string, string>();
-  const byPlace = groupBy(halfWayNodesOf(run), ({ leftIn }) => leftIn.name);
+  const byPlace = Map.groupBy(halfWayNodesOf(run), ({ leftIn }) => leftIn.name);
   if (byPlace.size === 0) return advice;
   const [repeated, settled] = [stepsToRepeat(run.plan.steps), settledTargets(run)];
   // The failure of a step that catches it is an answer.

@@ -3,7 +3,6 @@
  *
  * A stored result calls such a message its cause, and a live status its reason.
  */
-import { groupBy } from '../../../lib/collections/index.ts';
 import { shortened } from '../../../lib/values/index.ts';
 import { formatDuration } from '../../../protocol/index.ts';
 import type { PlanTurn } from '../../../protocol/waiting/index.ts';
@@ -141,7 +140,7 @@ export const withAwaitedRun = (cause: string, id: string | undefined): string =>
   id === undefined ? cause : `${cause}: it was waiting for run ${id}`;
 /** The advice must survive `causeLengthMax`. */
 const whoLeftWhat = (left: readonly LeftHalfWay[]): string => {
-  const sentences = [...groupBy(left, ({ run }) => run)].map(([run, steps]) => {
+  const sentences = [...Map.groupBy(left, ({ run }) => run)].map(([run, steps]) => {
     const nodes = new Set(steps.flatMap((step) => step.nodes));
     return `run ${run} has left ${nodeNamesText(nodes)} half-way`;
   });

@@ -2,7 +2,6 @@
  * A plan's steps as reports list them. The copies of a step in a loop (`loops.ts`) become one entry, with `<node>` in place of the node:
  * `web.drain@web1` and `web.drain@web2` become `web.drain`, which runs `drain <node>`.
  */
-import { groupBy } from '../../../lib/collections/index.ts';
 import { parseStepName } from './loops.ts';
 import { jsonText } from './parameters/parameter-values.ts';
 import type { Step } from './plan.ts';
@@ -116,7 +115,7 @@ export const listedSteps = (
   steps: readonly Step[],
   remaining: (step: Step) => Step | undefined = (step) => step,
 ): readonly ListedStep[] => {
-  const stepsByName = groupBy(steps, ({ name, iteration }) => (iteration ? sharedNameOf(name) : name));
+  const stepsByName = Map.groupBy(steps, ({ name, iteration }) => (iteration ? sharedNameOf(name) : name));
   return [...stepsByName.values()].flatMap((all) => {
     const left = all.flatMap((step) => remaining(step) ?? []);
     if (left[0]?.iteration === undefined) return left;

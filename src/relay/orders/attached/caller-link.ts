@@ -143,7 +143,7 @@ export class CallerLink implements ByteStream {
     if (socket === undefined) return;
     writeOffset(socket, this.#receivedBytes);
     socket.once('close', () => this.#acceptNextInput());
-    socket.on('data', (bytes) => {
+    socket.on('data', (bytes: Buffer) => {
       this.#receivedBytes += bytes.length;
       this.#unread.push(bytes);
       const mustDrainForNextInput = this.#nextInputs.length > 0;

@@ -29,7 +29,7 @@ export const readOffset = (socket: Socket): Promise<number | undefined> =>
     let bytes = Buffer.alloc(0);
     if (socket.destroyed) resolve(undefined);
     socket.once('close', () => resolve(undefined));
-    socket.on('data', (part) => {
+    socket.on('data', (part: Buffer) => {
       bytes = Buffer.concat([bytes, part]);
       if (bytes.length >= offsetBytes) resolve(bytes.readUIntBE(0, offsetBytes));
     });

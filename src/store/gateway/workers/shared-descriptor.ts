@@ -1,5 +1,5 @@
 /**
- * Closes a listening socket that several threads share. In Node.js 20 they can share it only by its descriptor
+ * Closes a listening socket that several threads share. They share it by its descriptor
  * (`listen({ fd })`), and each thread closes that descriptor. The first close frees its number. The next file or
  * socket that the process opens may get the same number, and the second thread would then close that one.
  *

@@ -351,8 +351,7 @@ const withoutContent = (
 ): Future => {
   const { key, generation, contentType, sensitive, producer, expiresAtMs } = future;
   const rest = { key, generation, contentType, sensitive, producer, state, revision, changedAtMs };
-  // Not `{ ...rest, expiresAtMs }`: Node.js 20 makes a slow object of it, and an expiry takes twice as long.
-  return expiresAtMs === undefined ? rest : { expiresAtMs, ...rest };
+  return expiresAtMs === undefined ? rest : { ...rest, expiresAtMs };
 };
 
 const rejectedByCluster = (

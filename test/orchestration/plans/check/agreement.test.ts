@@ -55,12 +55,12 @@ test.each([
 ])(
   'the check finds what can happen in %s, and nothing else',
   { timeout: 100_000 + 200 * count },
-  (_, plans, numRuns) => {
+  async (_, plans, numRuns) => {
     const planWithCatalogs = plans.chain((plan) =>
       fc.tuple(fc.constant(plan), fc.oneof(fc.constant(knownValues({})), catalogs(plan))),
     );
     const found = { stuck: 0, neverRun: 0, sound: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(planWithCatalogs, ([plan, known]) => {
         const { canGetStuck, carriedOut } = everyRun(plan, known);
         const { isSound, trouble, neverRun, ifFails } = soundnessOfPlan(plan, known, options);

@@ -26,13 +26,13 @@ const plans = fc
   .map(([plan, copies]) => enlarged(plan, copies));
 
 /** Returns the sentences that it has compared, once for each played run. */
-const checkPreviews = (
+const checkPreviews = async (
   randomPlans: fc.Arbitrary<Plan>,
   numRuns: number,
   runFor: (plan: Plan, random: Random) => PlanRun = runOf,
-): readonly string[] => {
+): Promise<readonly string[]> => {
   const compared: string[] = [];
-  fc.assert(
+  await fc.assert(
     fc.property(randomPlans, fc.noShrink(fc.nat()), (plan, seed) => {
       const random = randomFrom(seed);
       const run = runFor(plan, random);
@@ -45,8 +45,8 @@ const checkPreviews = (
 };
 
 // Promise: checks-tell-what-runs
-test('the sentence says what the engine does, whichever nodes fail', { timeout }, () => {
-  const compared = checkPreviews(plans, count);
+test('the sentence says what the engine does, whichever nodes fail', { timeout }, async () => {
+  const compared = await checkPreviews(plans, count);
   // Saying "may" about everything would be true too.
   for (const claim of [/skipped/, /(?<!may|not) runs?;/, /other nodes/, /plan fails/, /plan succeeds/])
     expect(compared.filter((sentence) => claim.test(sentence)).length, claim.source).toBeGreaterThan(
@@ -54,8 +54,8 @@ test('the sentence says what the engine does, whichever nodes fail', { timeout }
     );
 });
 
-test('so it does for loops and cleanups', { timeout }, () => {
-  expect(checkPreviews(detailedLoops(5), count / 2).length).toBeGreaterThan(count);
+test('so it does for loops and cleanups', { timeout }, async () => {
+  expect((await checkPreviews(detailedLoops(5), count / 2)).length).toBeGreaterThan(count);
 });
 
 const withSkipsAndDoneWork = (plan: Plan, random: Random): PlanRun => {
@@ -68,8 +68,8 @@ const withSkipsAndDoneWork = (plan: Plan, random: Random): PlanRun => {
   };
 };
 
-test('so it does for a run that skips steps, or has done any of its work', { timeout }, () => {
-  expect(checkPreviews(plans, count / 2, withSkipsAndDoneWork).length).toBeGreaterThan(count);
+test('so it does for a run that skips steps, or has done any of its work', { timeout }, async () => {
+  expect((await checkPreviews(plans, count / 2, withSkipsAndDoneWork)).length).toBeGreaterThan(count);
 });
 
 /** Such a run compares some nodes again, and has half-way nodes. */
@@ -80,8 +80,8 @@ const resumedAfterFailures = (plan: Plan, random: Random): PlanRun => {
   return result === undefined ? run : resumedRun(run, 'r0', result);
 };
 
-test('so it does for a run that resumes a failed one', { timeout }, () => {
-  const compared = checkPreviews(fc.oneof(plans, detailedLoops(4)), count / 2, resumedAfterFailures);
+test('so it does for a run that resumes a failed one', { timeout }, async () => {
+  const compared = await checkPreviews(fc.oneof(plans, detailedLoops(4)), count / 2, resumedAfterFailures);
   expect(compared.length).toBeGreaterThan(count / 2);
 });
 
@@ -208,7 +208,7 @@ test('so can a step that several failures release together', () => {
   expect(claimsOf(sentencesOf(plan).get('s1') ?? '').get('s3')).toBe('can still run on other nodes');
 });
 
-test('the sentence holds for limits on tiers of many nodes', { timeout }, () => {
+test('the sentence holds for limits on tiers of many nodes', { timeout }, async () => {
   const limited = fc.record({
     tiers: fc.subarray([tier('db', 2), tier('web', 14), tier('app', 20)], { minLength: 1 }),
     maxFailures: fc.constantFrom(0, 1, 5, 6, 12, 15),
@@ -217,5 +217,5 @@ test('the sentence holds for limits on tiers of many nodes', { timeout }, () => 
   const tieredPlans = fc
     .array(limited, { minLength: 2, maxLength: 3 })
     .map((steps) => inSequence(...steps.map(({ tiers, ...limits }) => [tiers.flat(), limits] as const)));
-  expect(checkPreviews(tieredPlans, count / 10).length).toBeGreaterThan(count / 10);
+  expect((await checkPreviews(tieredPlans, count / 10)).length).toBeGreaterThan(count / 10);
 });

@@ -159,7 +159,7 @@ test('what many nodes publish is decided without looking at each combination of 
   expect(soundnessOfPlan(balanced, known, { ...options, memoryBytes: 2 ** 20 }).isSound).toBe(true);
 });
 
-test('few targets get into the same trouble as many that are alike', () => {
+test('few targets get into the same trouble as many that are alike', async () => {
   const nodes = many(4);
   const kinds = ['none', 'own', 'first', 'all', 'other'] as const;
   const limits = fc.record({
@@ -167,7 +167,7 @@ test('few targets get into the same trouble as many that are alike', () => {
     maxFailures: fc.constantFrom(undefined, 0, 1, 3),
   });
   let stuck = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       limits,
       fc.constantFrom(...kinds),

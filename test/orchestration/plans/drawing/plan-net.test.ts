@@ -20,9 +20,9 @@ const isExact = ({ steps }: Plan): boolean =>
   );
 
 describe('the net of a plan', () => {
-  test('is sound, and comes to the same ends as the engine', () => {
+  test('is sound, and comes to the same ends as the engine', async () => {
     let exact = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(smallPlans(3), (small) => {
         const built = planNet(small);
         const ids = [...built.net.places, ...built.net.transitions, ...built.net.arcs].map(({ id }) => id);
@@ -39,8 +39,8 @@ describe('the net of a plan', () => {
     expect(exact).toBeGreaterThan(12);
   });
 
-  test('is sound with a loop and cleanups, and comes to the same ends', () => {
-    fc.assert(
+  test('is sound with a loop and cleanups, and comes to the same ends', async () => {
+    await fc.assert(
       fc.property(
         withLoop(smallPlans(3, { nodesMax: 2 }), fc.constant(plan(step('one', ['a'])))),
         (small) => {

@@ -104,7 +104,7 @@ test.each([
   expect([taken, result.outcome]).toEqual([[], 'failed']);
 });
 
-test('whenever members go offline and return, none is taken down beside too many, and the step ends', () => {
+test('whenever members go offline and return, none is taken down beside too many, and the step ends', async () => {
   const targets = ['a', 'b', 'c', 'd', 'e'];
   const timeMs = fc.nat(20).map((tens) => tens * 10_000);
   const outage = fc.record({ node: fc.constantFrom(...targets), fromMs: timeMs, forMs: timeMs });
@@ -129,7 +129,7 @@ test('whenever members go offline and return, none is taken down beside too many
     expect(result.outcome).not.toBe('timed_out');
     if (step.beginWithinMs > minuteMs && later.length === 0) expect(result.outcome).toBe('ok');
   });
-  fc.assert(holds, { numRuns: shortOrLong(300, 10_000) });
+  await fc.assert(holds, { numRuns: shortOrLong(300, 10_000) });
 });
 
 test('a member that is connected and starts no order keeps its place', () => {

@@ -257,7 +257,7 @@ describe('an exclusion', () => {
     expect(selected(...specs)).toEqual(['web1', 'web10']);
   });
 
-  test('never widens a list, wherever it is added', () => {
+  test('never widens a list, wherever it is added', async () => {
     const word = fc.constantFrom<string>(
       'web1',
       'db*',
@@ -266,7 +266,7 @@ describe('an exclusion', () => {
       '@nodes.txt',
       'web* and not web1',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(word, { minLength: 1 }), word, fc.nat(), (list, excluded, at) => {
         const found = selectNodes(
           list.toSpliced(at % (list.length + 1), 0, `not (${excluded})`),

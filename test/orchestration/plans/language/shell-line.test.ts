@@ -114,8 +114,8 @@ describe.each([['/bin/dash'], ['/bin/bash', '--posix']])('%s', (shell, ...option
       encoding: 'utf8',
     });
 
-  test.skipIf(!existsSync(shell))('gets each value as data, in every quoting context', () => {
-    fc.assert(
+  test.skipIf(!existsSync(shell))('gets each value as data, in every quoting context', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(...preambles),
         fc.constantFrom(...contexts),
@@ -134,8 +134,8 @@ describe.each([['/bin/dash'], ['/bin/bash', '--posix']])('%s', (shell, ...option
     );
   });
 
-  test.skipIf(!existsSync(shell))('runs no part of a value, however odd the command is', () => {
-    fc.assert(
+  test.skipIf(!existsSync(shell))('runs no part of a value, however odd the command is', async () => {
+    await fc.assert(
       fc.property(joined(soup, 6), joined(soup, 4), breakouts, (before, after, value) => {
         const line = lineOf(`echo ${before}§${after}`, value);
         if (line !== undefined) expect(run(line).stderr).not.toContain('RAN2');

@@ -98,7 +98,7 @@ describe('a new copy', () => {
     `lockstep: true\nsteps: ${steps}\ndescription: |\n  text\n`,
   ])('means the same as %j', (text) => expectFaithfulCopy(storedOf(text)));
 
-  test('means the same in each style that a program writes', () => {
+  test('means the same in each style that a program writes', async () => {
     const plans = fc.record(
       {
         steps: fc.constant([
@@ -112,7 +112,7 @@ describe('a new copy', () => {
       },
       { requiredKeys: ['steps'] },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(plans, (plan) => {
         const styles = [
           JSON.stringify(plan),

@@ -119,15 +119,15 @@ const plans = runnablePlans.map((items) => {
 });
 
 describe('random nested plans', { timeout: 100_000 + 200 * numRuns }, () => {
-  test('run like the reference interpreter', () => {
-    fc.assert(
+  test('run like the reference interpreter', async () => {
+    await fc.assert(
       fc.property(plans, events, ({ items, files }, list) => void compare(items, runOf(files), list)),
       { numRuns },
     );
   });
 
-  test('run like the reference interpreter when steps are skipped', () => {
-    fc.assert(
+  test('run like the reference interpreter when steps are skipped', async () => {
+    await fc.assert(
       fc.property(plans, events, fc.array(fc.nat(20), { maxLength: 3 }), ({ items, files }, list, places) => {
         const run = runOf(files);
         const skip = places.flatMap((place) => run.plan.steps[place % run.plan.steps.length]?.name ?? []);
@@ -137,8 +137,8 @@ describe('random nested plans', { timeout: 100_000 + 200 * numRuns }, () => {
     );
   });
 
-  test('resume with what is left, and start nothing before what it requires', () => {
-    fc.assert(
+  test('resume with what is left, and start nothing before what it requires', async () => {
+    await fc.assert(
       fc.property(plans, events, events, ({ items, files }, first, second) => {
         const run = runOf(files);
         const { result, interpreted } = compare(items, run, first);

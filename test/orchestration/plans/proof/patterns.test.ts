@@ -28,14 +28,14 @@ const { expression } = fc.letrec<{ expression: string }>((tie) => ({
   ),
 }));
 
-test('no string that a pattern accepts has a character outside the shape of the pattern', () => {
+test('no string that a pattern accepts has a character outside the shape of the pattern', async () => {
   let bounded = 0;
   const pattern = fc.tuple(
     fc.constantFrom('\\A', '\\A', '^', ''),
     expression,
     fc.constantFrom('\\z', '\\z', '$', ''),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, (parts) => {
       const source = parts.join('');
       const matches = rubyMatcher(source);

@@ -57,7 +57,7 @@ const isFormOf = (stored: string | undefined, cause = ''): boolean =>
 /** The names of the fields, and what 0.5 gets in place of a table. */
 const fieldBytesMax = 300;
 
-test('the view of the stored result is the view of the orders, also with a tiny limit', () => {
+test('the view of the stored result is the view of the orders, also with a tiny limit', async () => {
   const seen = new Set<string>();
   const limits = fc.oneof(fc.integer({ min: 50, max: 700 }), fc.constant(1_000_000));
   const holds = fc.property(anyPlan, events, limits, fc.boolean(), (plan, script, bytesMax, isRestored) => {
@@ -96,6 +96,6 @@ test('the view of the stored result is the view of the orders, also with a tiny 
     );
     expect(finished.map(([target]) => [target, shown.get(target)])).toEqual(finished);
   });
-  fc.assert(holds, runs(300));
+  await fc.assert(holds, runs(300));
   expect([...seen].toSorted()).toEqual(['allSteps', 'plain', 'refused', 'table', 'tableCauses']);
 });

@@ -76,13 +76,13 @@ export const compareFilter = async (
     }
   };
 
-  const later = fc.sample(questions, { seed, numRuns: size.questions + size.steps });
+  const later = await fc.sample(questions, { seed, numRuns: size.questions + size.steps });
   await activity.poll({ thoroughness: 'all', nodes: [] }, 0, signal);
   for (const recorded of [...unusualQueries.map((query) => ({ query })), ...later.splice(size.steps)])
     await add(recorded);
   const runs = new Map<string, PlayedRun>();
   const result: FilterResult = { missed: [], changed: 0, affected: 0, all: 0 };
-  for (const [at, step] of fc.sample(steps, { seed, numRuns: size.steps }).entries()) {
+  for (const [at, step] of (await fc.sample(steps, { seed, numRuns: size.steps })).entries()) {
     const run = { ...runs.get(step.node), ...step.change };
     runs.set(step.node, run);
     await (step.action === 'deactivate'

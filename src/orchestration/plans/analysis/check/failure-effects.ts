@@ -5,7 +5,6 @@
  * A step inside a loop is described by its effect on its own iteration. The loop's own step has the effect on the rest of the plan.
  */
 import assert from 'node:assert/strict';
-import { groupBy } from '../../../../lib/collections/index.ts';
 import { sharedNameOf, type PlanRun } from '../../model/index.ts';
 import { failureText, startsNowhere, type Claim, type Effect } from './failure-text.ts';
 import { levelsOf, type Level, type Subject } from './forecast-levels.ts';
@@ -191,7 +190,7 @@ export const failureEffects = (run: PlanRun, catalogs: KnownValues = new Map()):
   // A node whose failure is caught still keeps its turn, and the next one may wait for that until the plan times out.
   const canFail = ({ name, isLoop, turnKeepers }: Subject): boolean =>
     !isLoop || failingLoops.has(name) || turnKeepers.length > 0;
-  const effectsByStep = groupBy(
+  const effectsByStep = Map.groupBy(
     [...outside.filter(({ subject }) => canFail(subject)), ...inside],
     ({ subject }) => subject.name,
   );

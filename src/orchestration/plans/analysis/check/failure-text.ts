@@ -1,5 +1,4 @@
 /** Puts the effect of a step's failure into a sentence. */
-import { groupBy } from '../../../../lib/collections/index.ts';
 import type { Subject } from './forecast-levels.ts';
 import type { LevelOutcome } from './forecast.ts';
 
@@ -48,7 +47,7 @@ const loopStopTexts = ({ isLoop, stopsAbove }: Subject): readonly string[] => {
 export const failureText = (effects: readonly [Effect, ...Effect[]]): string => {
   const [{ subject, loop, outcome }] = effects;
   const steps = new Set(effects.flatMap(({ claims }) => [...claims.keys()]));
-  const stepTexts = [...groupBy(steps, (step) => commonClaim(step, effects))].flatMap(([claim, names]) =>
+  const stepTexts = [...Map.groupBy(steps, (step) => commonClaim(step, effects))].flatMap(([claim, names]) =>
     claim === undefined ? [] : `${listText(names)} ${verbs[claim][names.length === 1 ? 0 : 1]}`,
   );
   const verb = effects.every((one) => one.outcome === outcome) ? outcome : 'may fail';

@@ -2,7 +2,6 @@
  * Reduces a run to what `forecast.ts` needs. A level is the steps outside all loops, or those of one iteration. Nodes that have the same part
  * in every step of a level are one kind, so a forecast costs the same for any number of them.
  */
-import { groupBy } from '../../../../lib/collections/index.ts';
 import {
   halfWayNodesFor,
   preparedRun,
@@ -159,7 +158,7 @@ class LevelBuilder {
     iterationOf: (loop: Step, node: string) => number | undefined = () => undefined,
   ): Level {
     const byStep = steps.map(() => ({ parts: [] as Part[], helpers: [] as number[] }));
-    const kinds = groupBy(this.#membershipsOfNodes(steps, iterationOf), (own) => JSON.stringify(own));
+    const kinds = Map.groupBy(this.#membershipsOfNodes(steps, iterationOf), (own) => JSON.stringify(own));
     for (const [kind, nodes] of [...kinds.values()].entries())
       for (const { step, ...own } of nodes[0] ?? []) {
         if ('isHelper' in own) byStep[step]?.helpers.push(kind);

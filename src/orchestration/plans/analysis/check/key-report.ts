@@ -1,5 +1,4 @@
 /** Lists the publishers of each key that a plan awaits, and reports keys with none or with several. */
-import { groupBy } from '../../../../lib/collections/index.ts';
 import { nearestKey, placeText } from '../../../waits/index.ts';
 import type { WaitLocation, Wait } from '../../../../protocol/waiting/index.ts';
 import { matches, parsePattern } from '../../../../protocol/scopes/index.ts';
@@ -101,7 +100,7 @@ const collectKeyUsage = (
   const previousReaders = new Map<string, Set<string>>();
   const unknown: string[] = [];
   // The copies of a step in a loop are reported together.
-  for (const [sharedName, copies] of groupBy(
+  for (const [sharedName, copies] of Map.groupBy(
     plan.steps.filter((step) => !isLoop(step)),
     ({ name }) => sharedNameOf(name),
   )) {

@@ -4,7 +4,6 @@
  * The real engine decides, and simulated nodes carry out its orders. They publish and await what is known of their
  * catalogs, and can fail at any time. A state fits into a few bytes, so that `search.ts` can visit many.
  */
-import { groupBy } from '../../../../lib/collections/index.ts';
 import {
   finishedOrderState,
   preparedRun,
@@ -157,8 +156,8 @@ export class Simulation {
     const isRefused = preparedRun(this.#run, runId).problem !== undefined;
     this.#jobsByStep = createJobsByStep(isRefused ? [] : steps, this.values, contention);
     this.jobs = [...this.#jobsByStep.values()].flat();
-    this.#jobsByNode = groupBy(this.jobs, ({ node }) => node);
-    this.#jobsByTurn = groupBy(this.jobs, ({ turn }) => turn?.name ?? '');
+    this.#jobsByNode = Map.groupBy(this.jobs, ({ node }) => node);
+    this.#jobsByTurn = Map.groupBy(this.jobs, ({ turn }) => turn?.name ?? '');
     this.#jobByOrderKey = this.#indexJobsByOrderKey();
     const awaitedKeys = new Set(this.values.supplies.flatMap((supply) => [...supply.keys]));
     this.#keyOffsets = new Map([...awaitedKeys].map((key, index) => [key, this.jobs.length + index]));

@@ -4,7 +4,6 @@
  *
  * A step lists the steps that must succeed first in `require`, those that must merely finish in `after`, and its conditions in `when`.
  */
-import { groupBy } from '../../../../lib/collections/index.ts';
 import { advancesPerTarget, limitsOf, toleratesFailures } from '../../engine/index.ts';
 import {
   listedSteps,
@@ -152,7 +151,7 @@ const waitsForWhole = (step: Step, earlier: Step): boolean => {
  * then waits for them at its own pace.
  */
 const stepsSucceededBefore = ({ steps }: Plan, mayBeBypassed: (step: Step) => boolean): SucceededBefore => {
-  const stepsByName = groupBy(steps, ({ name }) => name);
+  const stepsByName = Map.groupBy(steps, ({ name }) => name);
   const succeededBefore = new Map<string, ReadonlySet<string>>();
   for (const step of steps) {
     const waitsFor = (name: string): boolean =>

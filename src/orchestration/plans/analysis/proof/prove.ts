@@ -5,7 +5,6 @@
  * The requester is the user who starts the plan. The plan is compiled with placeholders for that user's values, to see where they end up.
  * A parameter with few possible values may instead get each of them in turn; each such compilation is a variant.
  */
-import { groupBy } from '../../../../lib/collections/index.ts';
 import {
   approvalRuleOf,
   anyType,
@@ -153,8 +152,8 @@ const provedStep = (name: string, variants: readonly VariantStep[], listed: read
 };
 
 const mergeStepsByName = (variantSteps: readonly VariantStep[], listed: readonly Step[]): ProvedStep[] => {
-  const listedByName = groupBy(listed, ({ name }) => name);
-  const variantsByName = groupBy(variantSteps, ({ step }) => sharedNameOf(step.name));
+  const listedByName = Map.groupBy(listed, ({ name }) => name);
+  const variantsByName = Map.groupBy(variantSteps, ({ step }) => sharedNameOf(step.name));
   return [...variantsByName].map(([name, variants]) =>
     provedStep(name, variants, listedByName.get(name) ?? []),
   );

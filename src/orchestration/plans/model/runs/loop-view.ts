@@ -1,5 +1,4 @@
 /** Shortens the view of a run with loops (`../loops.ts`), which lists every step of every node. */
-import { groupBy } from '../../../../lib/collections/index.ts';
 import { namesText } from '../../../../lib/values/index.ts';
 import { parseStepName } from '../loops.ts';
 import { isOk, isOutcome } from '../orders/order.ts';
@@ -58,7 +57,7 @@ const atItsStep = (target: TargetView, steps: readonly StepView[]): TargetView =
 
 /** The steps outside all loops. A loop's nodes each report on the step that they are at. */
 export const withLoopsFolded = (steps: readonly StepView[]): readonly StepView[] => {
-  const inner = groupBy(steps, ({ iteration }) => iteration && iterationId(iteration));
+  const inner = Map.groupBy(steps, ({ iteration }) => iteration && iterationId(iteration));
   return (inner.get(undefined) ?? []).map((step) => {
     if (step.isLoop !== true) return step;
     const targets = step.targets.map((target) =>

@@ -150,7 +150,7 @@ const inEitherCase = (character: string): string => {
   return lower === character && upper === character ? character : `[${lower}${upper}]`;
 };
 
-/** Translates the tokens of one expression, in order. Node.js 20 has no inline options such as `(?i:…)`, so they are applied here. */
+/** Translates the tokens of one expression, in order. Inline options are applied here, because JavaScript has neither `(?x:…)` nor `(?i)`. */
 class TokenTranslator {
   /** The options in effect: `i` ignores case, `m` lets a dot match newlines, and `x` ignores whitespace and `#` comments. */
   #options: readonly string[] = [];
