@@ -15,3 +15,5 @@ export * from './key-views.ts';
 export * from './viewer.ts';
 export * from './run-views.ts';
 export * from './rerun-views.ts';
+export * from './incident-views.ts';
+export * from './wait-views.ts';
