@@ -136,7 +136,7 @@ export const startConsole = async (options: ConsoleOptions): Promise<RunningCons
     listener = await listen({
       settings,
       router: new Router([readyRoute(own, started), ...logins.routes, ...started.routes], logger),
-      authenticate: (request, call) => callers.authenticate(request, call),
+      callers,
       files: options.files,
     });
   } catch (error) {

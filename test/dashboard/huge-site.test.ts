@@ -147,13 +147,10 @@ test('a dashboard that the servers have refused retries, and its open pages reco
   connect.mockImplementationOnce((changed) => renewed.connect(changed));
   tell({ kind: 'closed', error: new FuturestoreError('UNAUTHENTICATED', 'revoked') });
   await vi.advanceTimersByTimeAsync(15_000);
-  expect(source.connectionStatus).toMatchObject({
-    kind: 'cut',
-    reason: expect.stringContaining('does not fit'),
-  });
+  expect(source.connectionStatus.problem).toContain('does not fit');
   expect(nodes.view()).toMatchObject({ nodes: { total: 20 } });
   await vi.advanceTimersByTimeAsync(60_000);
-  expect([source.connectionStatus.kind, connect.mock.calls.length]).toEqual(['live', 3]);
+  expect([source.connectionStatus.problem, connect.mock.calls.length]).toEqual([undefined, 3]);
   expect(nodes.view()).toMatchObject({ nodes: { total: 30 } });
   await vi.waitFor(() => expect(JSON.stringify(value.view())).toContain('https://web25'));
 });

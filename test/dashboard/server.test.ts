@@ -25,7 +25,7 @@ const view = (revision: number, name = ''): View => ({
 class FakeSource implements Source {
   readonly principal = 'operators:ann';
   readonly clusterName = 'Shop';
-  readonly connectionStatus = { kind: 'live' } as const;
+  readonly connectionStatus = {};
   shown = view(1);
   followed = 0;
   readonly #watchers = new Set<() => void>();

@@ -6,6 +6,8 @@ import { command } from './process-cluster.ts';
 export interface RunningDashboard {
   /** It lets one browser in. */
   readonly link: string;
+  /** Freezes the process, or lets it continue. */
+  pause(signal: 'SIGSTOP' | 'SIGCONT'): void;
   /** Returns the exit code. */
   stop(): Promise<number | null>;
 }
@@ -22,7 +24,9 @@ export const startDashboard = async (profile: string, port?: string): Promise<Ru
   });
   return {
     link,
+    pause: (signal) => void child.kill(signal),
     stop: () => {
+      child.kill('SIGCONT');
       child.kill('SIGTERM');
       return ended;
     },

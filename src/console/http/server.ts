@@ -7,15 +7,16 @@ import {
   type Listener,
 } from '../../dashboard/index.ts';
 import { formatHostAndPort, FuturestoreError } from '../../protocol/index.ts';
+import type { Callers } from '../logins/callers.ts';
 import type { ConsoleSettings } from '../settings.ts';
 import { messageWithCauses } from './outgoing.ts';
 import { HttpError, httpErrorOf, sendProblem } from './problems.ts';
-import type { Authenticate, Router } from './router.ts';
+import type { Router } from './router.ts';
 
 interface ListenOptions {
   readonly settings: ConsoleSettings;
   readonly router: Router;
-  readonly authenticate: Authenticate;
+  readonly callers: Callers;
   /** The directory of the built page. Only tests set it. */
   readonly files?: string | undefined;
 }
@@ -25,7 +26,7 @@ interface ListenOptions {
  * the reply to the browser tab's first message.
  */
 const socketAdmission =
-  (url: string, authenticate: Authenticate): Admission['admitSocket'] =>
+  (url: string, callers: Callers): Admission['admitSocket'] =>
   async (request, socket) => {
     if (request.headers.origin !== url)
       return { status: 403, problem: `the console is served only at ${url}` };
@@ -33,21 +34,36 @@ const socketAdmission =
     const lifetime = new AbortController();
     socket.once('close', () => lifetime.abort());
     try {
-      const person = await authenticate(request, lifetime);
+      const person = await callers.authenticate(request, lifetime);
       const visibleData = person.source();
       lifetime.signal.addEventListener('abort', () => socket.destroy());
-      // The session token is empty, because a cookie identifies the tab.
-      return () => ({ ok: true, session: '', source: visibleData });
+      return () => ({
+        ok: true,
+        // The session token is empty, because a cookie identifies the tab.
+        session: '',
+        login: callers.loginLabel(request),
+        source: visibleData,
+        checkSession: () => callers.confirm(request, person),
+      });
     } catch (error) {
-      const status = httpErrorOf(error)?.status ?? 500;
+      const { status, message } = httpErrorOf(error) ?? { status: 500, message: '' };
+      // A browser does not let the page read why an upgrade was refused.
+      const reason = `Your session cannot be checked, because ${message}.`;
+      if (status === 503) return () => ({ ok: false, kind: 'unavailable', reason });
       const needsLogin = status === 401 || status === 403;
       if (!needsLogin) return { status };
       // Accept the socket only to send the tab to the login page. If logging in does not help, that page explains why.
-      return () => ({ ok: false, reason: 'You are not logged in.', advice: '', login: '/login' });
+      return () => ({
+        ok: false,
+        kind: 'refused',
+        reason: 'You are not logged in.',
+        advice: '',
+        login: '/login',
+      });
     }
   };
 
-const loginAdmission = ({ settings: { url }, router, authenticate }: ListenOptions): Admission => ({
+const loginAdmission = ({ settings: { url }, router, callers }: ListenOptions): Admission => ({
   origin: url,
   // The command that the page suggests for restarting its server. The console has none, unlike the local dashboard.
   restart: '',
@@ -57,10 +73,10 @@ const loginAdmission = ({ settings: { url }, router, authenticate }: ListenOptio
     isFromOtherSite(request) ? 'the console refuses cross-origin requests' : undefined,
   forbid: (response, problem) => sendProblem(response, new HttpError(403, problem)),
   route: (request, response) => {
-    const hasRoute = router.answer(request, response, authenticate);
+    const hasRoute = router.answer(request, response, callers.authenticate.bind(callers));
     if (!hasRoute) sendProblem(response, new HttpError(404, `there is no such path: open ${url}`));
   },
-  admitSocket: socketAdmission(url, authenticate),
+  admitSocket: socketAdmission(url, callers),
 });
 
 export const listen = async (options: ListenOptions): Promise<Listener> => {

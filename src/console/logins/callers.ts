@@ -27,6 +27,8 @@ export class Callers {
   readonly #options: CallersOptions;
   /** The prefix of cookie names. With `__Host-`, browsers accept a cookie only from this host and over TLS. */
   readonly #prefix: string;
+  /** The open tabs and requests, each with the id of its session. */
+  readonly #calls = new Map<AbortController, string | undefined>();
 
   constructor(options: CallersOptions) {
     this.#options = options;
@@ -105,9 +107,32 @@ export class Callers {
       if (!call.signal.aborted) timer.refresh();
     };
     const timer = setTimeout(() => void recheck(), watchEveryMs);
-    call.signal.addEventListener('abort', () => clearTimeout(timer));
+    this.#calls.set(call, this.sessionId(request));
+    call.signal.addEventListener('abort', () => {
+      clearTimeout(timer);
+      this.#calls.delete(call);
+    });
     // Throws if the servers have revoked the person. Routes that read nothing from the servers would not notice.
     await person.scope();
     return person;
+  }
+
+  /** Rejects unless the request's session is still that of `person`, with the same roles. Another console may have ended it. */
+  async confirm(request: IncomingMessage, person: Person): Promise<void> {
+    if (!this.#options.people.isConnectedAs(await this.require(request), person))
+      throw new HttpError(401, 'your roles have changed: reload the page');
+  }
+
+  /** Ends the request's session, if it has one, and this console's tabs and requests that use it. */
+  async endSession(request: IncomingMessage): Promise<void> {
+    const id = this.sessionId(request);
+    if (id === undefined) return;
+    await this.#options.sessions.end(id);
+    for (const [call, sessionId] of this.#calls) if (sessionId === id) call.abort();
+  }
+
+  /** Differs between sessions, but gives no access. */
+  loginLabel(request: IncomingMessage): string {
+    return hashedId(this.sessionId(request) ?? '');
   }
 }

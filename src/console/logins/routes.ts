@@ -278,8 +278,13 @@ export class Logins {
   async #logInWithLink(call: Call, secret: string): Promise<void> {
     this.#countAttempt(call);
     const link = await useLoginLink(this.#options.own, secret);
-    if (link === undefined)
-      throw new HttpError(403, 'this link has been used, or has expired: ask for a new one');
+    if (link === undefined) {
+      const session = await this.#options.callers.find(call.request);
+      if (session === undefined)
+        throw new HttpError(403, 'this link has been used, or has expired: ask for a new one');
+      const text = `The link has been used, or has expired. You are still logged in as ${session.name}.`;
+      return sendPage(call.response, 403, messagePage('Already logged in', text, '/', 'Open the console'));
+    }
     const { name, roles, by } = link;
     if (this.#reservedNames.includes(name)) throw new HttpError(403, `the name ${name} is reserved`);
     const logFields = { name, roles, by, with: 'link' };
@@ -317,6 +322,8 @@ export class Logins {
 
   async #startSession(call: Call, login: Login, logFields: object, next: string): Promise<void> {
     const { settings, sessions, callers, logger } = this.#options;
+    // A logout could no longer reach the session that the browser has had until now.
+    await callers.endSession(call.request);
     const secret = newSecret();
     await sessions.add(hashedId(secret), login);
     logger.info({ ...logFields, from: this.#address(call) }, 'logged in');
@@ -355,13 +362,13 @@ export class Logins {
   }
 
   async #logOut({ request, response }: Call): Promise<void> {
-    const { callers, sessions } = this.#options;
+    const { callers } = this.#options;
     const id = callers.sessionId(request);
     const isBrowser = bearerOf(request) === undefined;
     // This is set first, because the session may end although the request to the servers fails.
     if (isBrowser) callers.setCookie(response, loggedOutCookie, 'yes', loggedOutMs);
     if (id === undefined) return;
-    await sessions.end(id);
+    await callers.endSession(request);
     if (isBrowser) this.#deleteCookie(response, 'session');
   }
 

@@ -284,7 +284,7 @@ export class Sessions {
 
 /** The error for a failed store request. It omits the details, because the caller may be unauthenticated. */
 export const storeUnavailable = (cause: unknown): HttpError =>
-  new HttpError(503, "the console cannot reach the servers, or they refuse it: see the console's log", {
+  new HttpError(503, 'the servers do not answer the console, or refuse it (its log has the details)', {
     cause,
   });
 

@@ -116,6 +116,10 @@ export class People {
     return connection.person;
   }
 
+  isConnectedAs(identity: Identity, person: Person): boolean {
+    return this.#connections.get(identityText(identity))?.person === person;
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#connections.values()].map((connection) => connection.close()));

@@ -32,16 +32,20 @@ export type PageMessage =
   /** A move in a token game. Its result arrives as a change to the view. */
   | { readonly kind: 'play'; readonly move: GameMove };
 
-/** The state of the page server's connection to the cluster. */
-export type ConnectionStatus =
-  | { readonly kind: 'live' }
-  /** Disconnected. The views show the state at `sinceMs`. */
-  | { readonly kind: 'cut'; readonly sinceMs: number; readonly reason: string };
+/** Whether the views are current. */
+export interface ConnectionStatus {
+  /** When a leader last confirmed them, if one ever has. It is sent every few seconds, so that the page notices a silent server. */
+  readonly confirmedAtMs?: number | undefined;
+  /** Why they are out of date, in sentences. Absent while they are current. */
+  readonly problem?: string | undefined;
+}
 
 export type ServerMessage =
   | {
       readonly kind: 'welcome';
       readonly session: string;
+      /** Tells a console's logins apart. It is no secret. */
+      readonly login?: string;
       /** The viewer, such as 'operators:admin'. */
       readonly principal: string;
       /** Empty if the cluster has no name. */
@@ -53,6 +57,8 @@ export type ServerMessage =
     }
   /** The link or session is not valid. `login`: a console's login page, to redirect to. */
   | { readonly kind: 'refused'; readonly reason: string; readonly advice: string; readonly login?: string }
+  /** A console cannot check the session now. The page tries again. */
+  | { readonly kind: 'unavailable'; readonly reason: string }
   /** The connection status. `nowMs` is the cluster time of this message, so that ages do not depend on the browser's clock. */
   | { readonly kind: 'line'; readonly nowMs: number; readonly line: ConnectionStatus }
   | { readonly kind: 'view'; readonly id: number; readonly nowMs: number; readonly view: View }

@@ -3,8 +3,15 @@ import { render } from 'preact';
 import type { JSX } from 'preact';
 import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
 import type { Action } from '../models/index.ts';
-import { PageContext, useConnections, useTopic, ViewerContext, type PageServices } from './parts/context.ts';
-import { ConnectionNotice, Refused } from './parts/frame.tsx';
+import {
+  OutOfDateContext,
+  PageContext,
+  useConnections,
+  useTopic,
+  ViewerContext,
+  type PageServices,
+} from './parts/context.ts';
+import { OutOfDateNotice, Refused } from './parts/frame.tsx';
 import { Header } from './parts/header.tsx';
 import { Empty, Heading } from './parts/notices.tsx';
 import { ActionDialog } from './parts/action-dialog.tsx';
@@ -103,7 +110,7 @@ function Dashboard(): JSX.Element {
     addEventListener('hashchange', onHashChange);
     return () => removeEventListener('hashchange', onHashChange);
   }, []);
-  const { serverConnection, restartCommand } = useConnections();
+  const { serverConnection, outage, restartCommand } = useConnections();
   const viewerState = useTopic({ kind: 'viewer' });
   if (serverConnection.kind === 'refused') return <Refused {...serverConnection} />;
   const viewer = viewerState.kind === 'view' ? viewerState.view : undefined;
@@ -114,11 +121,13 @@ function Dashboard(): JSX.Element {
   const route = requestedRoute.kind === 'home' && !hasHome ? activeIncidentsRoute : requestedRoute;
   return (
     <ViewerContext.Provider value={viewer}>
-      <Header route={route} />
-      <ConnectionNotice />
-      <main id="main" tabIndex={-1}>
-        <PageOf route={route} />
-      </main>
+      <OutOfDateContext.Provider value={outage !== undefined}>
+        <Header route={route} />
+        <OutOfDateNotice />
+        <main id="main" tabIndex={-1} class={outage && 'out-of-date'}>
+          <PageOf route={route} />
+        </main>
+      </OutOfDateContext.Provider>
     </ViewerContext.Provider>
   );
 }

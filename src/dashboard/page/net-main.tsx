@@ -3,7 +3,7 @@ import { render } from 'preact';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { PageContext, useConnections, type PageServices } from './parts/context.ts';
-import { ConnectionNotice, Refused } from './parts/frame.tsx';
+import { OutOfDateNotice, Refused } from './parts/frame.tsx';
 import { authenticate } from './state/authenticate.ts';
 import { NetGamePage } from './views/net-game.tsx';
 
@@ -15,7 +15,7 @@ function Game(): JSX.Element {
     return <Refused reason={serverConnection.reason} advice={serverConnection.advice} />;
   return (
     <>
-      <ConnectionNotice />
+      <OutOfDateNotice />
       <main id="main" tabIndex={-1}>
         <NetGamePage />
       </main>

@@ -17,8 +17,10 @@ import { parseOrderKey } from '../../protocol/keys/index.ts';
 import type { ActionOutcome, ActionRequest, ConnectionStatus, Topic } from '../models/index.ts';
 import { performAction, type ActingViewer } from './actions/act.ts';
 import { offersFor, type ActionOffers } from './actions/offers.ts';
+import { whileLeaderAnswers } from './actions/outage.ts';
 import { noRights, RightsReader, type Rights } from './actions/rights.ts';
 import { ClusterFacts } from './facts/cluster-facts.ts';
+import { confirmTimeoutMs } from './facts/confirmed-clock.ts';
 import type { RunArchive } from './facts/followed-archive.ts';
 import type { SubscribeClient } from './facts/followed-keys.ts';
 import type { PollClient } from './facts/polling.ts';
@@ -75,6 +77,9 @@ const isSevere = ({ symptoms }: Incident): boolean => symptoms[0].severity === '
 /** The other views show no reruns, or only the holds that have become incidents. */
 const topicsWithReruns: ReadonlySet<Topic['kind']> = new Set(['reruns', 'flow', 'keys', 'future', 'node']);
 
+/** These tell what is known of the servers even without a leader. The others would mistake data that has not loaded for none. */
+const topicsWithoutLeader: ReadonlySet<Topic['kind']> = new Set(['viewer', 'now', 'cluster']);
+
 export class ClusterSource implements Source {
   readonly #connect: ClusterSourceOptions['connect'];
   /** The most recently created client. */
@@ -98,7 +103,12 @@ export class ClusterSource implements Source {
   #rights: Rights = noRights;
   /** The actions that `#rights` allow the viewer to take. */
   #offers: ActionOffers;
-  #connectionStatus: ConnectionStatus = { kind: 'live' };
+  /** Why the client is not connected, in sentences. Undefined while it is, and for the first seconds. */
+  #disconnection: string | undefined;
+  readonly #firstConnectionTimer = setTimeout(() => {
+    this.#disconnection ??= 'No server has answered yet.';
+    this.#notifyWatchers();
+  }, confirmTimeoutMs);
   principal = '';
 
   constructor({ connect, commandOptions, shared, archive }: ClusterSourceOptions) {
@@ -115,11 +125,16 @@ export class ClusterSource implements Source {
     return this.#shared?.clusterName ?? this.#data?.facts.clusterName ?? '';
   }
 
-  /** `live` or `cut` (disconnected). With shared data, both this source's client and the shared source's must be connected. */
   get connectionStatus(): ConnectionStatus {
-    const ownStatus = this.#connectionStatus;
-    if (ownStatus.kind !== 'live') return ownStatus;
-    return this.#sharedSourceInUse?.connectionStatus ?? ownStatus;
+    const confirmedAtMs = this.#data?.facts.clock.confirmedAtMs;
+    const problem = this.#mustHideSharedData() ? 'Your permissions cannot be confirmed.' : undefined;
+    return { confirmedAtMs, problem: this.#outage ?? problem };
+  }
+
+  /** With shared data, both this source's client and the shared source's must be connected. */
+  get #outage(): string | undefined {
+    const shared = this.#sharedSourceInUse;
+    return this.#disconnection ?? (shared === undefined ? this.#data?.facts.clock.problem : shared.#outage);
   }
 
   get #sharedSourceInUse(): ClusterSource | undefined {
@@ -138,15 +153,15 @@ export class ClusterSource implements Source {
   /** Undefined while the data is loading or out of date. */
   notificationInputs(): NotificationInputs | undefined {
     const data = this.#data;
-    if (data === undefined || this.#connectionStatus.kind !== 'live' || !data.facts.isCaughtUp)
-      return undefined;
+    if (data === undefined || this.#disconnection !== undefined || !data.facts.isCaughtUp) return undefined;
     return notificationInputsOf(data.snapshot, data.facts.isComplete);
   }
 
   #onClientState(state: ClientState): void {
     if (this.#isClosed) return;
     if (state.kind === 'connected') {
-      this.#connectionStatus = { kind: 'live' };
+      clearTimeout(this.#firstConnectionTimer);
+      this.#disconnection = undefined;
       if (this.#initializedClient === this.#client && this.#rewinds === state.rewinds) {
         // Retry the requests that failed while disconnected.
         this.#data?.facts.pollSoon();
@@ -156,7 +171,7 @@ export class ClusterSource implements Source {
         this.#rewinds = state.rewinds;
         void this.#onFirstConnection(state.server.principal, state.server.clusterId);
       }
-    } else if (state.kind === 'waiting') this.#markDisconnected(state.lastError.message);
+    } else if (state.kind === 'waiting') this.#markDisconnected(`Cause: ${state.lastError.message}`);
     else if (state.kind === 'closed') {
       const { code, message } = state.error;
       // Another client may have taken the principal's only connection. Reconnecting would make them displace each other forever.
@@ -170,8 +185,7 @@ export class ClusterSource implements Source {
   }
 
   #markDisconnected(reason: string): void {
-    const sinceMs = this.#connectionStatus.kind === 'cut' ? this.#connectionStatus.sinceMs : this.nowMs();
-    this.#connectionStatus = { kind: 'cut', sinceMs, reason };
+    this.#disconnection = `The connection to the cluster is lost. ${reason}`;
   }
 
   #scheduleReconnect(cause: string): void {
@@ -200,7 +214,9 @@ export class ClusterSource implements Source {
     if (data === undefined) throw new Error('Nothing was done: no server has been reached yet.');
     const actor = { client: data.client, principal: this.principal, nowMs: () => this.nowMs() };
     try {
-      return await performAction(actor, data.snapshot.plans, request, seenWarnings);
+      return await whileLeaderAnswers(data.client, () =>
+        performAction(actor, data.snapshot.plans, request, seenWarnings),
+      );
     } finally {
       void this.#refreshRights(data);
       data.facts.pollSoon();
@@ -229,7 +245,8 @@ export class ClusterSource implements Source {
    * the shared source is connected but the viewer's rights cannot be read.
    */
   #mustHideSharedData(): boolean {
-    return this.#hasRightsRequestFailed && this.#sharedSourceInUse?.connectionStatus.kind === 'live';
+    const shared = this.#sharedSourceInUse;
+    return this.#hasRightsRequestFailed && shared !== undefined && shared.#outage === undefined;
   }
 
   #followWith(client: ClusterClient, topic: Topic): TopicSubscription {
@@ -252,8 +269,10 @@ export class ClusterSource implements Source {
     this.#followedTopics.add(topic);
     return {
       view: () => {
-        const snapshot = this.#data?.snapshot;
-        return snapshot === undefined ? undefined : viewOf(snapshot);
+        if (this.#data === undefined) return undefined;
+        const { facts, snapshot } = this.#data;
+        const isKnown = facts.clock.confirmedAtMs !== undefined || topicsWithoutLeader.has(topic.kind);
+        return isKnown ? viewOf(snapshot) : undefined;
       },
       close: () => {
         lifetime.abort();
@@ -271,6 +290,7 @@ export class ClusterSource implements Source {
   async close(): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#reconnectTimer);
+    clearTimeout(this.#firstConnectionTimer);
     this.#data?.lifetime.abort();
     this.#watchers.clear();
     await this.#client.close();
@@ -376,7 +396,7 @@ export class ClusterSource implements Source {
   #observeIncidents({ facts, snapshot }: ClusterData): ObservedIncidents | undefined {
     if (facts.isLimited || !facts.history.isLoaded || !this.#offers.mayRecordIncidents) return undefined;
     // While subscriptions are down, their data may be stale. Only server incidents stay current, because the status is polled.
-    const isCurrent = this.#connectionStatus.kind === 'live' && facts.isCaughtUp;
+    const isCurrent = this.#disconnection === undefined && facts.isCaughtUp;
     const incidents = isCurrent ? snapshot.incidents : snapshot.incidents.filter(isAboutServers);
     return {
       isWhole: isCurrent && facts.isComplete,

@@ -12,7 +12,7 @@ import { escapeInvisibleText, type PageMessage, type ServerMessage } from '../mo
 import { Pacer } from './pacer.ts';
 import { readPageMessage } from './page-messages.ts';
 import type { Source } from './source.ts';
-import { Tab } from './tab.ts';
+import { Tab, type TabSocket } from './tab.ts';
 
 const messageBytesMax = 64 * 1024;
 const helloTimeoutMs = 10_000;
@@ -21,10 +21,13 @@ const pingEveryMs = 20_000;
 const closeCodes = { normal: 1000, policyViolation: 1008 } as const;
 
 type Hello = Extract<PageMessage, { kind: 'hello' }>;
-type Refusal = Omit<Extract<ServerMessage, { kind: 'refused' }>, 'kind'>;
+type Refusal = Extract<ServerMessage, { kind: 'refused' | 'unavailable' }>;
 
 type AdmissionDecision =
-  | { readonly ok: true; readonly session: string; readonly source: Source }
+  | ({ readonly ok: true; readonly session: string; readonly login?: string; readonly source: Source } & Pick<
+      TabSocket,
+      'checkSession'
+    >)
   | ({ readonly ok: false } & Refusal);
 
 export type Admit = (hello: Hello) => AdmissionDecision;
@@ -93,16 +96,17 @@ const serveSocket = (
     const decision = admit(hello);
     if (!decision.ok) {
       const { ok: _, ...refusal } = decision;
-      send({ kind: 'refused', ...refusal });
+      send(refusal);
       socket.close(closeCodes.normal);
       return;
     }
     clearTimeout(helloTimer);
-    const { session, source } = decision;
+    const { session, login, source, checkSession } = decision;
     const welcome = (): void =>
       send({
         kind: 'welcome',
         session,
+        ...(login !== undefined && { login }),
         principal: source.principal,
         clusterName: source.clusterName,
         restart,
@@ -111,6 +115,7 @@ const serveSocket = (
     const connection = {
       send,
       welcome,
+      checkSession,
       get bufferedBytes(): number {
         return socket.bufferedAmount;
       },

@@ -66,7 +66,7 @@ const linkAdmission = (
     // Checks the tab's first message, which has either a link or a session secret.
     return (hello) => {
       const result = 'link' in hello ? sessions.useLink(hello.link) : sessions.resume(hello.session);
-      return result.ok ? { ...result, source } : result;
+      return result.ok ? { ...result, source } : { kind: 'refused', ...result };
     };
   },
 });

@@ -1,7 +1,14 @@
 /** Serves one browser tab. The tab subscribes to topics, and gets each topic's view (its data) once, followed by patches. */
 import { errorMessage } from '../../lib/values/index.ts';
 import { patchBetween } from '../models/index.ts';
-import type { ConnectionStatus, PageMessage, ServerMessage, Topic, View } from '../models/index.ts';
+import type {
+  ActionOutcome,
+  ConnectionStatus,
+  PageMessage,
+  ServerMessage,
+  Topic,
+  View,
+} from '../models/index.ts';
 import { Pacer } from './pacer.ts';
 import { problemOfTopic } from './page-messages.ts';
 import type { TopicSubscription, Source } from './source.ts';
@@ -20,6 +27,8 @@ export interface TabSocket {
   send(message: ServerMessage): void;
   /** Sends the viewer's identity and the cluster's name. */
   welcome(): void;
+  /** Rejects unless the viewer is still logged in. A local dashboard's sessions do not end. */
+  readonly checkSession?: (() => Promise<void>) | undefined;
   /** Bytes that are queued for the browser. */
   readonly bufferedBytes: number;
 }
@@ -55,7 +64,7 @@ export class Tab {
         this.#topics.delete(message.id);
         return;
       case 'act':
-        void this.#source.act(message.request, message.seenWarnings ?? []).then(
+        void this.#act(message).then(
           (outcome) => this.#socket.send({ kind: 'done', id: message.id, ...outcome }),
           (error: unknown) => {
             const reason = errorMessage(error);
@@ -76,6 +85,13 @@ export class Tab {
     this.#unwatch();
     for (const { subscription } of this.#topics.values()) subscription.close();
     this.#topics.clear();
+  }
+
+  async #act({ request, seenWarnings = [] }: Extract<PageMessage, { kind: 'act' }>): Promise<ActionOutcome> {
+    await this.#socket.checkSession?.().catch((cause: unknown) => {
+      throw new Error(`Nothing was done, because ${errorMessage(cause)}`, { cause });
+    });
+    return this.#source.act(request, seenWarnings);
   }
 
   /** Subscribes to a topic. The page reuses an id to replace its topic, for example with other rows of a list after scrolling. */

@@ -34,6 +34,7 @@ const startPage = () => {
   const live = new LiveClient({
     clock: () => time.ms,
     nextFrame: (callback) => frames.push(callback),
+    after: () => () => undefined,
     keepSession: (session) => sessions.push(session),
     reload: () => reloads.push(time.ms),
   });
@@ -121,13 +122,27 @@ describe('what the page knows', () => {
     expect(stuckOf(live, id)).toBe(0);
   });
 
+  test('says why a console cannot check its session', () => {
+    const { live } = startPage();
+    live.receive({ kind: 'unavailable', reason: 'No servers.' });
+    live.onSocketClose();
+    expect(live.outage).toEqual({ problem: 'No servers.' });
+  });
+
+  test('is loaded again after another login', () => {
+    const { live, reloads } = startPage();
+    for (const login of ['a', 'a', 'b']) live.receive({ ...welcome, login });
+    expect(reloads).toHaveLength(1);
+  });
+
   test('stays while the line is cut, and says since when', () => {
     const { live, id, time } = startWithView();
+    live.receive({ kind: 'line', nowMs: 5000, line: { confirmedAtMs: 4000 } });
     time.ms += 2000;
     live.onSocketClose();
     time.ms += 3000;
     live.onSocketClose();
-    expect(live.serverConnection).toEqual({ kind: 'away', sinceMs: 7000 });
+    expect(live.outage).toEqual({ confirmedAtMs: 4000 });
     expect(live.nowMs()).toBe(10_000);
     expect(stuckOf(live, id)).toBe(0);
   });

@@ -56,11 +56,13 @@ export function useTopic<Kind extends View['kind']>(
   return id.current === undefined ? { kind: 'asked' } : live.topicStateOf(id.current, topic.kind);
 }
 
-/** Returns the state of both connections, page to server and server to cluster. Rerenders when either changes. */
-export function useConnections(): Pick<
-  LiveClient,
-  'serverConnection' | 'clusterConnection' | 'restartCommand'
-> {
+/** Whether the data below this context is out of date. */
+export const OutOfDateContext = createContext(false);
+
+export const useIsOutOfDate = (): boolean => useContext(OutOfDateContext);
+
+/** Returns the state of the connection to the page's server, and whether the page is current. Rerenders when either changes. */
+export function useConnections(): Pick<LiveClient, 'serverConnection' | 'outage' | 'restartCommand'> {
   const { live } = usePage();
   const redraw = useRedraw();
   useEffect(() => live.watch(redraw), [live]);

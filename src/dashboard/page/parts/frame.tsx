@@ -1,58 +1,51 @@
-/**
- * The notices about the page's two connections: to its own server (`away` if lost), and from that server to the cluster (`cut` if lost).
- */
+/** What every page shows when it is out of date, or has no session. */
 import type { JSX } from 'preact';
 import { useConnections } from './context.ts';
 import { CopyableCommand } from './action-dialog.tsx';
 import { StatusIcon } from './signs.tsx';
-import { Elapsed } from './texts.tsx';
+import { Elapsed, Timestamp } from './texts.tsx';
 
-/** Warns that the page is out of date after a connection is lost. */
-export function ConnectionNotice(): JSX.Element {
-  const { serverConnection, clusterConnection, restartCommand } = useConnections();
-  let notice: JSX.Element | undefined;
-  if (serverConnection.kind === 'away') notice = serverLostNotice(serverConnection.sinceMs, restartCommand);
-  else if (clusterConnection.kind === 'cut')
-    notice = clusterLostNotice(clusterConnection.sinceMs, clusterConnection.reason);
+/** Says that the page is out of date, since when, and why. */
+export function OutOfDateNotice(): JSX.Element {
+  const { outage, restartCommand } = useConnections();
   return (
     <div class="line-notice" role="status">
-      {notice}
+      {outage !== undefined && (
+        <div class="line-cut">
+          <StatusIcon sign="caution" />
+          <p>
+            <strong>
+              <Since confirmedAtMs={outage.confirmedAtMs} />
+            </strong>{' '}
+            <span>{outage.problem ?? silentServerText(restartCommand)}</span>
+          </p>
+          {outage.problem === undefined && !!restartCommand && <CopyableCommand text={restartCommand} />}
+        </div>
+      )}
     </div>
   );
 }
 
-const serverLostNotice = (sinceMs: number, restartCommand: string): JSX.Element => {
-  // Only a local dashboard has a restart command.
-  const isConsole = restartCommand === '';
-  return (
-    <div class="line-cut">
-      <StatusIcon sign="caution" />
-      <p>
-        The {isConsole ? 'console' : 'dashboard process'} is not responding, so this page is out of date{' '}
-        <LastUpdated sinceMs={sinceMs} />.{' '}
-        {isConsole ? 'The page reconnects automatically.' : 'If the process has exited, restart it with:'}
-      </p>
-      {!isConsole && <CopyableCommand text={restartCommand} />}
-    </div>
+/** Only a local dashboard has a restart command. */
+const silentServerText = (restartCommand: string | undefined): string =>
+  restartCommand
+    ? 'The dashboard process is not responding. If it has exited, restart it with:'
+    : `The ${restartCommand === '' ? 'console' : 'server of this page'} is not responding. The page reconnects automatically.`;
+
+/** The age is hidden from screen readers, which would repeat the whole notice every second. */
+const Since = ({ confirmedAtMs }: { readonly confirmedAtMs: number | undefined }): JSX.Element =>
+  confirmedAtMs === undefined ? (
+    <>This page is out of date: nothing on it has been confirmed.</>
+  ) : (
+    <>
+      This page is out of date since <Timestamp atMs={confirmedAtMs} />
+      <span aria-hidden="true">
+        {' '}
+        (<Elapsed sinceMs={confirmedAtMs} /> ago)
+      </span>
+      .
+    </>
   );
-};
-
-const clusterLostNotice = (sinceMs: number, reason: string): JSX.Element => (
-  <div class="line-cut">
-    <StatusIcon sign="caution" />
-    <p>
-      The connection to the cluster is lost, so this page is out of date <LastUpdated sinceMs={sinceMs} />.{' '}
-      <span>{reason}</span>
-    </p>
-  </div>
-);
-
-/** Hidden from screen readers, which would repeat the whole notice every second. */
-const LastUpdated = ({ sinceMs }: { readonly sinceMs: number }): JSX.Element => (
-  <span aria-hidden="true">
-    (last updated <Elapsed sinceMs={sinceMs} /> ago)
-  </span>
-);
 
 /** Replaces the page in a browser without a valid session. */
 export const Refused = ({

@@ -5,7 +5,7 @@ import type { Area } from '../../models/index.ts';
 import { addressOf, type Route } from '../state/address.ts';
 import { logOut } from '../state/api.ts';
 import { Announcement } from './announcement.tsx';
-import { useConnections, useViewer } from './context.ts';
+import { useConnections, useIsOutOfDate, useViewer } from './context.ts';
 import { plural } from './texts.tsx';
 
 interface Tab {
@@ -41,6 +41,7 @@ export function Header({ route }: { readonly route: Route }): JSX.Element {
   const isUsable = (area: Area): boolean => usable.some((one) => one === area);
   const shownTabs = [...new Set(usable)].flatMap((one) => tabs.filter(({ area }) => area === one));
   const { serverConnection } = useConnections();
+  const isOutOfDate = useIsOutOfDate();
   const cluster = serverConnection.kind === 'open' ? serverConnection.clusterName : '';
   return (
     <header class="top">
@@ -73,7 +74,7 @@ export function Header({ route }: { readonly route: Route }): JSX.Element {
         </nav>
         {isUsable('keys') && <GoTo />}
       </div>
-      <Announcement text={isUsable('incidents') ? countText(incidents) : undefined} />
+      <Announcement text={isUsable('incidents') && !isOutOfDate ? countText(incidents) : undefined} />
     </header>
   );
 }

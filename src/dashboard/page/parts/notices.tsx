@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { View } from '../../models/index.ts';
-import { useConnections } from './context.ts';
+import { useConnections, useIsOutOfDate } from './context.ts';
 import type { TopicState } from '../state/live.ts';
 import { StatusIcon } from './signs.tsx';
 
@@ -34,6 +34,12 @@ export function Heading({ title, children }: HeadingProps): JSX.Element {
   );
 }
 
+export const Loading = (): JSX.Element => (
+  <p class="asked" role="status">
+    {useIsOutOfDate() ? 'This will load when the servers answer again.' : 'Loading…'}
+  </p>
+);
+
 interface WhenLoadedProps<SomeView extends View> {
   readonly shown: TopicState<SomeView>;
   /** The page's title if its view cannot be shown. */
@@ -47,12 +53,7 @@ export function WhenLoaded<SomeView extends View>({
   children,
 }: WhenLoadedProps<SomeView>): JSX.Element {
   if (shown.kind === 'view') return <>{children(shown.view)}</>;
-  if (shown.kind === 'asked')
-    return (
-      <p class="asked" role="status">
-        Loading…
-      </p>
-    );
+  if (shown.kind === 'asked') return <Loading />;
   return (
     <>
       <Heading title={title}>{title}</Heading>
@@ -75,13 +76,13 @@ export const Empty = ({ title, children }: EmptyProps): JSX.Element => (
   </div>
 );
 
-/** Lists the data that could not be read, so that its absence is not mistaken for health. */
+/** Lists the data that could not be read, so that its absence is not mistaken for health. In an outage, the frame names the one cause. */
 export const MissingDataNotice = ({
   reasons,
 }: {
   readonly reasons: readonly string[];
 }): JSX.Element | null =>
-  reasons.length === 0 ? null : (
+  useIsOutOfDate() || reasons.length === 0 ? null : (
     <section class="unseen" aria-label="Some information is unavailable">
       <StatusIcon sign="caution" />
       <div>

@@ -1,6 +1,7 @@
 /** Status icons. Each has a distinct shape and a label, so that status never depends on colour alone. */
 import type { ComponentChildren, JSX } from 'preact';
 import type { StatusTone } from '../../models/index.ts';
+import { useIsOutOfDate } from './context.ts';
 
 /** The kind of icon. `caution` means that nothing has failed yet, but something needs attention. */
 export type IconKind = StatusTone | 'caution';
@@ -45,22 +46,35 @@ const shapes: Readonly<Record<IconKind, JSX.Element>> = {
   off: <path d="M3.5 8h9" class="line" />,
 };
 
-export const StatusIcon = ({ sign }: { readonly sign: IconKind }): JSX.Element => (
-  <svg class={`sign ${sign}`} viewBox="0 0 16 16" aria-hidden="true">
-    {shapes[sign]}
-  </svg>
-);
+/** A page that is out of date cannot tell that something is healthy or in progress. */
+const useKnownSign = (sign: IconKind): IconKind =>
+  useIsOutOfDate() && (sign === 'good' || sign === 'busy') ? 'off' : sign;
+
+export function StatusIcon({ sign }: { readonly sign: IconKind }): JSX.Element {
+  const knownSign = useKnownSign(sign);
+  return (
+    <svg class={`sign ${knownSign}`} viewBox="0 0 16 16" aria-hidden="true">
+      {shapes[knownSign]}
+    </svg>
+  );
+}
 
 /** An icon with its label. */
-export const Status = ({
+export function Status({
   sign,
   children,
 }: {
   readonly sign: IconKind;
   readonly children: ComponentChildren;
-}): JSX.Element => (
-  <span class={`status ${sign}`}>
-    <StatusIcon sign={sign} />
-    <bdi>{children}</bdi>
-  </span>
-);
+}): JSX.Element {
+  const knownSign = useKnownSign(sign);
+  return (
+    <span class={`status ${knownSign}`}>
+      <StatusIcon sign={knownSign} />
+      <bdi>
+        {children}
+        {knownSign !== sign && ' (last known)'}
+      </bdi>
+    </span>
+  );
+}

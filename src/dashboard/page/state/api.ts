@@ -22,9 +22,16 @@ interface Post {
 /** Sends a GET request, or a POST if `post` is given. Failures are returned, never thrown. */
 export const callApi = async <Value>(path: string, post?: Post): Promise<ApiResult<Value>> => {
   const answer = await send(apiRoot + path, jsonOf<Value & { readonly warnings?: readonly string[] }>, post);
-  return answer.ok && answer.value.warnings !== undefined
-    ? { ...answer, warnings: answer.value.warnings }
-    : answer;
+  if (answer.ok)
+    return answer.value.warnings === undefined ? answer : { ...answer, warnings: answer.value.warnings };
+  const isUnanswered = answer.status === 0 || answer.status >= 500;
+  if (post === undefined || !isUnanswered) return answer;
+  // Only a request that starts a run has an idempotency key.
+  const effect =
+    post.idempotencyKey === undefined
+      ? 'Nothing was started.'
+      : 'The run may have started. If you try again with the same values, no second run starts.';
+  return { ...answer, problems: [effect, ...answer.problems] };
 };
 
 /** Saves a response as a file. A plain link would lack a local dashboard's token. */

@@ -24,9 +24,15 @@ export type ServerConnection =
   | { readonly kind: 'opening' }
   | { readonly kind: 'open'; readonly principal: string; readonly clusterName: string }
   /** The local server has ended, or the page can't reach it. */
-  | { readonly kind: 'away'; readonly sinceMs: number }
+  | { readonly kind: 'away'; readonly reason?: string }
   /** The browser has no valid session. */
   | { readonly kind: 'refused'; readonly reason: string; readonly advice: string; readonly login?: string };
+
+/** Why the page is out of date. Without a `problem` from the page's server, that server itself does not respond. */
+export type Outage = ConnectionStatus;
+
+/** A server that works sends a confirmation or a problem within eight seconds. */
+const silenceMsMax = 9000;
 
 /** The state of a subscription: still loading (`asked`), loaded, or unavailable. */
 export type TopicState<SomeView extends View = View> =
@@ -42,8 +48,10 @@ export interface BrowserEnvironment {
   readonly clock: () => number;
   /** Calls back before the page is drawn next. */
   readonly nextFrame: (callback: () => void) => void;
+  /** Calls back after a time. Returns a function that cancels this. */
+  readonly after: (ms: number, callback: () => void) => () => void;
   /** Stores the session, so that it survives a reload. */
-  readonly keepSession: (session: string) => void;
+  readonly keepSession: (session: string, login?: string) => void;
   /** Loads the whole page again, at the same address. */
   readonly reload: () => void;
 }
@@ -67,25 +75,31 @@ export class LiveClient {
   /** Cluster time minus the local clock. */
   #clusterAheadMs = 0;
   #serverConnection: ServerConnection = { kind: 'opening' };
-  #clusterConnection: ConnectionStatus = { kind: 'live' };
-  #restartCommand = 'futurestore dashboard';
-  #version: string | undefined;
+  #status: ConnectionStatus = {};
+  #isServerSilent = false;
+  #cancelSilence: (() => void) | undefined;
+  #restartCommand: string | undefined;
+  #welcome: Extract<ServerMessage, { kind: 'welcome' }> | undefined;
 
   constructor(environment: BrowserEnvironment) {
     this.#environment = environment;
+    this.#expectStatus(true);
   }
 
   get serverConnection(): ServerConnection {
     return this.#serverConnection;
   }
 
-  /** The connection of the local server with the cluster. */
-  get clusterConnection(): ConnectionStatus {
-    return this.#clusterConnection;
+  /** Undefined while the page is current. Every part of the page relies on this alone. */
+  get outage(): Outage | undefined {
+    const { confirmedAtMs, problem } = this.#status;
+    if (this.#serverConnection.kind === 'away')
+      return { confirmedAtMs, problem: this.#serverConnection.reason };
+    return problem !== undefined || this.#isServerSilent ? this.#status : undefined;
   }
 
-  /** The command that starts the local server again, at the same address. Empty in a console. */
-  get restartCommand(): string {
+  /** The command that starts the local server again, at the same address. Empty in a console, and undefined until that is known. */
+  get restartCommand(): string | undefined {
     return this.#restartCommand;
   }
 
@@ -117,7 +131,7 @@ export class LiveClient {
       });
     this.#pendingActions.clear();
     if (this.#serverConnection.kind === 'away' || this.#serverConnection.kind === 'refused') return;
-    this.#setServerConnection({ kind: 'away', sinceMs: this.nowMs() });
+    this.#setServerConnection({ kind: 'away' });
   }
 
   /** Subscribes to a topic, and returns the subscription's id. `changed` is called at most once a frame. */
@@ -170,11 +184,12 @@ export class LiveClient {
     if ('nowMs' in message) this.#clusterAheadMs = message.nowMs - this.#environment.clock();
     switch (message.kind) {
       case 'welcome':
-        this.#environment.keepSession(message.session);
+        this.#environment.keepSession(message.session, message.login);
         this.#restartCommand = message.restart;
-        // The page must be of the same version as its server, which may have been updated since.
-        if (this.#version !== undefined && this.#version !== message.version) this.#environment.reload();
-        this.#version = message.version;
+        // The page must be of its server's version, and must keep nothing of an earlier login.
+        this.#welcome ??= message;
+        if (this.#welcome.version !== message.version || this.#welcome.login !== message.login)
+          this.#environment.reload();
         this.#setServerConnection({
           kind: 'open',
           principal: message.principal,
@@ -187,8 +202,12 @@ export class LiveClient {
       case 'refused':
         this.#setServerConnection(message);
         return;
+      case 'unavailable':
+        this.#setServerConnection({ kind: 'away', reason: message.reason });
+        return;
       case 'line':
-        this.#clusterConnection = message.line;
+        this.#status = message.line;
+        this.#expectStatus(message.line.confirmedAtMs !== undefined);
         this.#notifyWatchers();
         return;
       case 'view':
@@ -208,6 +227,17 @@ export class LiveClient {
       default:
         message satisfies never;
     }
+  }
+
+  /** A server that hangs, or a network that drops everything, does not close the socket. */
+  #expectStatus(isExpected: boolean): void {
+    this.#cancelSilence?.();
+    this.#isServerSilent = false;
+    if (!isExpected) return;
+    this.#cancelSilence = this.#environment.after(silenceMsMax, () => {
+      this.#isServerSilent = true;
+      this.#notifyWatchers();
+    });
   }
 
   #applyPatch(id: number, patch: Patch): void {

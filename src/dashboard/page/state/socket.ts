@@ -17,9 +17,9 @@ export function connect(live: LiveClient, helloOf: () => PageMessage): () => voi
       live.onSocketOpen((message) => socket.send(JSON.stringify(message)), helloOf());
     });
     socket.addEventListener('message', ({ data }: MessageEvent<string>) => {
-      failures = 0;
       // The server is of the same version as the page, since it has served it.
       live.receive(JSON.parse(data) as ServerMessage);
+      if (live.serverConnection.kind === 'open') failures = 0;
     });
     socket.addEventListener('close', () => {
       live.onSocketClose();

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { WhenFetched, useApiResult } from '../parts/answers.tsx';
 import { OwnApprovals } from '../parts/approval-card.tsx';
 import { useTopic, useViewer } from '../parts/context.ts';
-import { Heading } from '../parts/notices.tsx';
+import { Heading, Loading } from '../parts/notices.tsx';
 import { Table } from '../parts/table.tsx';
 import { PageLink } from '../parts/texts.tsx';
 import { runColumns } from './plan-runs.tsx';
@@ -13,12 +13,7 @@ const plansShown = 12;
 
 export function HomePage(): JSX.Element {
   const viewer = useViewer();
-  if (viewer === undefined)
-    return (
-      <p class="asked" role="status">
-        Loading…
-      </p>
-    );
+  if (viewer === undefined) return <Loading />;
   const { approvals: approvalCount, plans, startable } = viewer;
   const idleTitle =
     startable.length === 0 && viewer.areas.includes('approvals')

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { IncidentRow, NowView } from '../../models/index.ts';
-import { useConnections, useTopic, useViewer } from '../parts/context.ts';
+import { useIsOutOfDate, useTopic, useViewer } from '../parts/context.ts';
 import { pastIncidentColumns, IncidentCard } from '../parts/incident.tsx';
 import { LongList } from '../parts/long-list.tsx';
 import { Heading, WhenLoaded, MissingDataNotice } from '../parts/notices.tsx';
@@ -17,19 +17,18 @@ const drawIncident = (incident: IncidentRow): JSX.Element => <IncidentCard incid
 export function ActiveIncidentsPage(): JSX.Element {
   const [visibleRows, onWindowChange] = useState(initialRowRange);
   const shown = useTopic({ kind: 'now', window: visibleRows });
-  const { serverConnection, clusterConnection } = useConnections();
+  const isLive = !useIsOutOfDate();
   const viewer = useViewer();
   // Approvals normally appear on the home page. They are shown here only to a viewer who may not open that page.
   const showsApprovals = viewer !== undefined && !viewer.areas.includes('home');
   const approvalCount = showsApprovals ? viewer.approvals : 0;
-  // The data is current only if the browser reaches the dashboard's server, and that server reaches the cluster.
-  const isLive = serverConnection.kind !== 'away' && clusterConnection.kind === 'live';
   return (
     <WhenLoaded shown={shown} title="Incidents">
       {({ incidents, snoozed: snoozedCount, past, calm: healthyCounts, unseen }) => (
         <>
           <Banner
             isLive={isLive}
+            isWhole={unseen.length === 0}
             attentionCount={incidents.total - snoozedCount}
             snoozedCount={snoozedCount}
             approvalCount={approvalCount}
@@ -79,6 +78,8 @@ type HealthyCounts = NowView['calm'];
 
 interface BannerProps {
   readonly isLive: boolean;
+  /** No data is missing. */
+  readonly isWhole: boolean;
   /** The active incidents that are not snoozed. */
   readonly attentionCount: number;
   readonly snoozedCount: number;
@@ -88,6 +89,7 @@ interface BannerProps {
 
 const Banner = ({
   isLive,
+  isWhole,
   attentionCount,
   snoozedCount,
   approvalCount,
@@ -100,7 +102,7 @@ const Banner = ({
         <Heading title="Status unknown">The current status is unknown</Heading>
       </div>
     );
-  if (attentionCount === 0 && approvalCount === 0)
+  if (isWhole && attentionCount + snoozedCount + approvalCount === 0)
     return (
       <div class="calm">
         <StatusIcon sign="good" />
@@ -110,7 +112,7 @@ const Banner = ({
         </p>
       </div>
     );
-  const title = attentionText(attentionCount);
+  const title = attentionText(attentionCount, isWhole);
   return (
     <header class="summary">
       <Heading title={title}>{title}</Heading>
@@ -119,8 +121,8 @@ const Banner = ({
   );
 };
 
-const attentionText = (count: number): string => {
-  if (count === 0) return 'No incidents need attention';
+const attentionText = (count: number, isWhole: boolean): string => {
+  if (count === 0) return isWhole ? 'No incidents need attention' : 'No incidents in the available data';
   if (count === 1) return '1 incident needs attention';
   return `${count.toLocaleString('en')} incidents need attention`;
 };

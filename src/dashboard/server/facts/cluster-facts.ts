@@ -61,6 +61,7 @@ import {
   type Note,
 } from '../history/records.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
+import { ConfirmedClock } from './confirmed-clock.ts';
 import { nodeRecordOf, onlyRunFutures, puppetRunOf, waitingRecordOf } from './fact-readers.ts';
 import { FollowedKeys, type SubscribeClient } from './followed-keys.ts';
 import { FollowedPlans } from './followed-plans.ts';
@@ -140,8 +141,7 @@ export class ClusterFacts implements Facts {
   readonly schedules: FollowedSchedules;
   readonly clusterId: string;
   clusterName = '';
-  /** Cluster time minus the local clock. */
-  #clockAheadMs = 0;
+  readonly clock: ConfirmedClock;
   /** Aborting it ends the current pause of both polling loops. */
   #wakeUp = new AbortController();
   #pollErrors: readonly string[] = [];
@@ -157,6 +157,7 @@ export class ClusterFacts implements Facts {
     this.#changed = changed;
     this.#ready = ready;
     this.#signal = signal;
+    this.clock = new ConfirmedClock({ client, reload: () => this.#reload(), changed, signal });
     this.#polledWaits = new PolledWaits(this.#reader, timeoutMs);
     this.#polledStatus = new PolledStatus(client, () => this.nowMs, signal);
     // If the viewer may not subscribe to all runs, this subscribes to those of each permitted plan.
@@ -245,7 +246,7 @@ export class ClusterFacts implements Facts {
   }
 
   get nowMs(): number {
-    return Date.now() + this.#clockAheadMs;
+    return this.clock.nowMs;
   }
 
   get waits(): WaitFacts {
@@ -312,8 +313,9 @@ export class ClusterFacts implements Facts {
 
   get #readWarnings(): readonly string[] {
     const warnings: string[] = [];
-    if (!this.#isReady || !this.isCaughtUp)
+    if (!this.#isReady || !this.isCaughtUp || this.clock.confirmedAtMs === undefined)
       warnings.push('The dashboard is still loading data from the store.');
+    if (this.clock.problem !== undefined) warnings.push(this.clock.problem);
     warnings.push(...this.#permissionWarnings);
     if (this.#polledStatus.warning !== undefined) warnings.push(this.#polledStatus.warning);
     return [...warnings, ...this.#pollErrors];
@@ -433,15 +435,17 @@ export class ClusterFacts implements Facts {
 
   async #statusLoop(): Promise<void> {
     while (!this.#signal.aborted) {
-      const wasLeaderless = this.#polledStatus.isLeaderless;
       await this.#polledStatus.poll();
-      // Requests that needed a leader can now succeed.
-      if (wasLeaderless && !this.#polledStatus.isLeaderless) this.pollSoon();
       this.#changed();
       await pause(pauseMinMs, this.#signal);
       const isIdle = this.#shownKeys() === undefined;
       await this.#pauseUnlessWoken(isIdle ? idlePauseMs : statusPauseMs);
     }
+  }
+
+  async #reload(): Promise<void> {
+    this.pollSoon();
+    await Promise.all([this.#poll(this.#shownKeys() ?? []), this.#polledStatus.poll()]);
   }
 
   #pauseUnlessWoken(pauseMs: number): Promise<void> {
@@ -459,9 +463,6 @@ export class ClusterFacts implements Facts {
       }
     };
     await Promise.all([
-      attempt('Cannot read the cluster time', async () => {
-        this.#clockAheadMs = (await this.#client.clock({ timeoutMs })) - Date.now();
-      }),
       attempt('Cannot list the waits', () => this.#polledWaits.poll(shownKeys, problems)),
       attempt('Cannot list the connected nodes', () => this.#pollConnections()),
       attempt('Cannot list the holders of turns', () => this.#pollTurnHolders()),

@@ -30,10 +30,6 @@ export class PolledStatus {
     this.#signal = signal;
   }
 
-  get isLeaderless(): boolean {
-    return this.troubleSince.has(wholeCluster);
-  }
-
   async poll(): Promise<void> {
     try {
       this.status = await ifAllowed(this.#client.status({ timeoutMs }));

@@ -19,7 +19,7 @@ export class NetGameSource implements Source {
   // A game has no cluster, so it has no names to show and no connection to lose.
   readonly principal = '';
   readonly clusterName = '';
-  readonly connectionStatus = { kind: 'live' } as const;
+  readonly connectionStatus = {};
   readonly #game: Game;
   readonly #file: string;
   readonly #fixedFields: Pick<NetGameView, 'name' | 'places' | 'transitions' | 'picture'>;
