@@ -170,7 +170,7 @@ export const writeSummary = (
   );
   if (result.isCut === true)
     output.write(
-      '\nThe outcomes of single nodes are unknown: this run was too large for a release before 0.6.\n',
+      '\nThe outcomes of single nodes are unknown: this run may have been too large for a release before 0.6.\n',
     );
   if (doneEarlier.size > 0) output.write('\nDone in an earlier run, and not repeated:\n');
   for (const [step, nodes] of doneEarlier)

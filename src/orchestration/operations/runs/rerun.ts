@@ -70,7 +70,7 @@ const lastWorkOf = async (
       if (step === 'unknown')
         throw new OrchestrationError(
           'unreadable',
-          `run ${id} was too large for a release before 0.6, which did not store the last work of ${node}: use futurestore run`,
+          `run ${id} may have been too large for a release before 0.6, which then did not store the last work of ${node}: use futurestore run`,
         );
       remainingNodes.delete(node);
       const stepId = `${id} ${step.name}`;

@@ -68,7 +68,7 @@ export const resumableRun = (
   if (derived === undefined && result.value.isCut === true)
     return {
       reason: 'unreadable',
-      problem: `run ${runId} was too large for a release before 0.6, which did not store what each node has done: check the nodes, then start a new run`,
+      problem: `run ${runId} may have been too large for a release before 0.6, which then did not store what each node has done: check the nodes, then start a new run`,
     };
   const incomplete = derived === undefined ? whyIncomplete(value, result.value, resultFuture) : undefined;
   if (incomplete !== undefined)

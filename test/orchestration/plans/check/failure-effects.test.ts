@@ -96,6 +96,16 @@ test('a step is called skipped only if it waits for all nodes of the failed step
   }
 });
 
+test('a kept turn does not affect the steps that have ended before its step starts', () => {
+  const turn = { name: 'galera', atMost: 1 };
+  const plan = planOf(
+    stepOf('upgrade', ['db1', 'db2'], { turn, catchErrors: true }),
+    stepOf('smoke', ['mon1'], { after: ['upgrade'] }),
+    stepOf('restart', ['db3', 'db4'], { turn, require: ['smoke'] }),
+  );
+  expect(sentencesOf(plan).get('restart')).toBe('the plan fails');
+});
+
 test('a loop that only asks for approvals is not called skipped if it asks for other nodes', () => {
   const nodes = ['web1', 'web2'];
   const approve = { kind: 'approve', text: 'Go on?' } as const;

@@ -19,6 +19,12 @@ import {
 /** By step name: the names of the steps that have succeeded before any of its targets starts. */
 type SucceededBefore = ReadonlyMap<string, ReadonlySet<string>>;
 
+interface StepOrder {
+  readonly succeededBefore: SucceededBefore;
+  /** The steps that succeed only after one of their targets has started. */
+  readonly certainToStart: readonly Step[];
+}
+
 interface TurnUser extends ListedStep {
   /** Set inside a loop. */
   readonly failuresElsewhereMax?: number;
@@ -68,8 +74,11 @@ export const turnKeepersOf = ({
   const mayBeBypassed = ({ name, when }: Step): boolean =>
     when.length > 0 || skipped.has(name) || resumes !== undefined;
   const succeededBefore = stepsSucceededBefore(listed, mayBeBypassed);
+  const certainToStart = listed.steps.filter(
+    (step) => !mayBeBypassed(step) && limitsOf(step).failuresMaxToSucceed !== Infinity,
+  );
   for (const step of listed.steps) {
-    const keepers = keepersOf(listed, step, succeededBefore).map(({ name }) => name);
+    const keepers = keepersOf(listed, step, { succeededBefore, certainToStart }).map(({ name }) => name);
     if (keepers.length > 0)
       keepersByStep.set(step.name, [...(keepersByStep.get(step.name) ?? []), ...keepers]);
   }
@@ -103,11 +112,11 @@ const failuresElsewhereMaxOf = (step: ListedStep, loop: Step): number => {
 };
 
 /** Empty unless failed nodes can keep all permits of the step's turn while one of its targets has yet to start. */
-const keepersOf = (plan: Plan, step: TurnUser, succeededBefore: SucceededBefore): readonly Step[] => {
+const keepersOf = (plan: Plan, step: TurnUser, order: StepOrder): readonly Step[] => {
   const turn = turnOf(step);
   if (turn === undefined) return [];
   const rivals = stepsWithSameTurn(plan, step).filter(
-    (other) => other !== step && canBlock(other, step, succeededBefore),
+    (other) => other !== step && canBlock(other, step, order),
   );
   // Only another node can block a node.
   if (countNodes([step, ...rivals]) <= 1) return [];
@@ -121,20 +130,32 @@ const keepersOf = (plan: Plan, step: TurnUser, succeededBefore: SucceededBefore)
 };
 
 /** Whether a node can fail in `other`, and so keep its turn, while `step` still has targets to start. */
-const canBlock = (other: TurnUser, step: Step, succeededBefore: SucceededBefore): boolean => {
+const canBlock = (other: TurnUser, step: Step, order: StepOrder): boolean => {
   if (other.failuresElsewhereMax === Infinity && other.iteration?.loop === step.iteration?.loop) return true;
-  if (startsAfterEndOf(other, step, succeededBefore)) return false;
-  const stepRequiresOther = succeededBefore.get(step.name)?.has(other.name) === true;
+  if (startsAfterEndOf(other, step, order)) return false;
+  const stepRequiresOther = order.succeededBefore.get(step.name)?.has(other.name) === true;
   // `step` then starts only if `other` succeeds, so `other` must be able to succeed despite a failed node.
   if (stepRequiresOther) return limitsOf(other).failuresMaxToSucceed !== 0;
   return true;
 };
 
 /** Whether no target of `step` starts until `earlier` has finished, because of `require`, `when` or `after`. */
-const startsAfterEndOf = (step: Step, earlier: Step, succeededBefore: SucceededBefore): boolean =>
-  succeededBefore.get(step.name)?.has(earlier.name) === true ||
-  step.when.some(({ steps }) => steps.includes(earlier.name)) ||
-  (step.after.includes(earlier.name) && waitsForWhole(step, earlier));
+const startsAfterEndOf = (
+  step: Step,
+  earlier: Step,
+  { succeededBefore, certainToStart }: StepOrder,
+): boolean => {
+  const succeeded = succeededBefore.get(step.name) ?? new Set();
+  const isOrHasEarlier = (name: string): boolean => name === earlier.name || name === earlier.iteration?.loop;
+  const waitsForEnd = (one: Step): boolean =>
+    one.when.some(({ steps }) => steps.some(isOrHasEarlier)) ||
+    (one.after.includes(earlier.name) && waitsForWhole(one, earlier));
+  return (
+    succeeded.has(earlier.name) ||
+    waitsForEnd(step) ||
+    certainToStart.some((one) => succeeded.has(one.name) && waitsForEnd(one))
+  );
+};
 
 /** Whether every target of `step` waits for all targets of `earlier`. A node that is in both steps normally waits only for itself. */
 const waitsForWhole = (step: Step, earlier: Step): boolean => {
