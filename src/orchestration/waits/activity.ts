@@ -52,8 +52,8 @@ export const activityOn = (
 ): Activity => {
   const state = stateOf(node);
   const runs = state?.runs ?? [];
-  const isOffline = state?.connection.kind === 'away';
-  if (!isOffline) {
+  const offlineSinceMs = state?.connection.kind === 'away' ? state.connection.sinceMs : undefined;
+  if (offlineSinceMs === undefined) {
     const [latestRun] = runs;
     if (latestRun?.isRunning === true) return busyWith({ kind: 'run' });
     const plan = planFor?.(node);
@@ -63,7 +63,7 @@ export const activityOn = (
   if (declaredAtMs === undefined) return { idleSinceMs: Math.max(0, ...runEndTimes) };
 
   // The value is abandoned by the first of these events that follows its declaration.
-  const eventTimes = [...runEndTimes, sessionLostAtMs];
+  const eventTimes = [...runEndTimes, sessionLostAtMs, offlineSinceMs ?? 0];
   const timesAfterDeclaration = eventTimes.filter((atMs) => atMs > declaredAtMs);
   if (timesAfterDeclaration.length > 0) return { idleSinceMs: Math.min(...timesAfterDeclaration) };
 

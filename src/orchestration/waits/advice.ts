@@ -14,6 +14,8 @@ export const adviceFor = (rootCause: RootCause | { readonly kind: 'hidden' }, ca
     case 'gone': // The producer is offline.
       return `Restart ${principalDisplayName(rootCause.producer)} or its relay, which cannot be done from here. If it stays offline, all waiting clients get an error.`;
     case 'abandoned':
+      if (rootCause.awaySinceMs !== undefined)
+        return `Restart ${rootCause.node} or its relay, which cannot be done from here. Then run it.`;
       return `Run ${rootCause.node} again. The process that declared the value has exited, or no longer tracks it.`;
     case 'unannounced': {
       // The key has not been declared, so it may be misspelled.

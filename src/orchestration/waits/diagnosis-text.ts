@@ -91,8 +91,12 @@ function rootCauseText({ key, delays, rootCause }: Diagnosis, { canSeeKey, nowMs
           return `${declaredBy} and is still pending`;
       }
     }
-    case 'abandoned':
-      return `${subject} was declared by ${principalDisplayName(rootCause.producer)}, but nothing on that node has worked on it for ${timeSince(rootCause.idleSinceMs)}`;
+    case 'abandoned': {
+      const declaredBy = `${subject} was declared by ${principalDisplayName(rootCause.producer)}`;
+      return rootCause.awaySinceMs === undefined
+        ? `${declaredBy}, but nothing on that node has worked on it for ${timeSince(rootCause.idleSinceMs)}`
+        : `${declaredBy}, and ${rootCause.node} has been offline for ${timeSince(rootCause.awaySinceMs)}`;
+    }
     case 'gone': {
       const timeLeft = durationText(rootCause.lostAtMs - nowMs);
       return `${subject} was declared by ${principalDisplayName(rootCause.producer)}, which has been offline for ${timeSince(rootCause.sinceMs)}; it will be rejected with PRODUCER_LOST in ${timeLeft}`;

@@ -63,8 +63,8 @@ export type RootCause =
     })
   /** The key is declared, and its producer is working and not known to be waiting. */
   | { readonly kind: 'announced'; readonly producer: string; readonly worker: Worker }
-  /** The key is declared and its producer is connected, but nothing is working on it any more. */
-  | (Producer & { readonly kind: 'abandoned'; readonly idleSinceMs: number })
+  /** The key is declared and stays pending, but nothing is working on it any more. `awaySinceMs` is set if its node is offline. */
+  | (Producer & { readonly kind: 'abandoned'; readonly idleSinceMs: number; readonly awaySinceMs?: number })
   /** The producer is offline. If it stays so, the future is rejected with PRODUCER_LOST. */
   | { readonly kind: 'gone'; readonly producer: string; readonly sinceMs: number; readonly lostAtMs: number }
   | (Activity & Producer & { readonly kind: 'expired'; readonly atMs: number })
@@ -252,7 +252,8 @@ function pendingCause(key: string, future: ShownFuture, nodes: KnownNodes): Root
   if (producerGoneSinceMs !== undefined && producerLostAtMs !== undefined && !hasReconnected)
     return { kind: 'gone', producer, sinceMs: producerGoneSinceMs, lostAtMs: producerLostAtMs };
   const { worker, idleSinceMs } = activityOn(node, nodes, declaredAtMs, producerGoneSinceMs);
-  if (worker === undefined) return { kind: 'abandoned', producer, node, idleSinceMs };
+  if (worker === undefined)
+    return { kind: 'abandoned', producer, node, idleSinceMs, ...offlineField(node, nodes) };
   return { kind: 'announced', producer, worker };
 }
 
@@ -282,21 +283,27 @@ function settledCause(
   return { kind: 'rejected', ...nextProducer, atMs: changedAtMs, code, message };
 }
 
-const undeclaredCause = (key: string, nodes: KnownNodes, nearest: string | undefined): RootCause => {
+const offlineField = (node: string, nodes: KnownNodes): { readonly awaySinceMs?: number } => {
+  const connection = nodes.stateOf(node)?.connection;
+  return connection?.kind === 'away' ? { awaySinceMs: connection.sinceMs } : {};
+};
+
+const undeclaredCause = (key: string, nodes: KnownNodes, similarKey: string | undefined): RootCause => {
   const node = publisherOfKey(key);
+  const nodeState = node === undefined ? undefined : nodes.stateOf(node);
+  // The name of an existing node is no typo, although web2 is only one character away from web1.
+  const isOfOtherNode = nodeState !== undefined && nodeOfKey(similarKey ?? '') !== node;
+  const nearest = isOfOtherNode ? undefined : similarKey;
   const common = { kind: 'unannounced', ...(nearest !== undefined && { nearest }) } as const;
   if (node === undefined) return { ...common, idleSinceMs: 0 };
-  const nodeState = nodes.stateOf(node);
   let activity = activityOn(node, nodes);
   // A Puppet run declares all its keys when it starts. If it declared a similar key instead, it does not count as working on this one.
-  const isMisspelt = activity.worker?.kind === 'run' && nearest !== undefined && nodeOfKey(nearest) === node;
+  const isMisspelt = activity.worker?.kind === 'run' && nearest !== undefined;
   if (isMisspelt) {
     const latestRun = nodeState?.runs[0];
     activity = { idleSinceMs: latestRun?.changedAtMs ?? 0 };
   }
-  const cause = { ...common, ...activity, node };
-  const connection = nodeState?.connection;
-  return connection?.kind === 'away' ? { ...cause, awaySinceMs: connection.sinceMs } : cause;
+  return { ...common, ...activity, node, ...offlineField(node, nodes) };
 };
 
 /** Diagnoses every missing key of a wait. */

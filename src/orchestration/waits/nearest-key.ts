@@ -1,13 +1,13 @@
 /** Suggests a key for one that may be misspelt. */
 import { editDistance } from '../../lib/text/index.ts';
 
-/** The cost of replacing, adding or removing a whole segment, where one character costs 1. No suggestion is further away than this. */
+/** The cost of adding or removing a whole segment, where one character costs 1. No suggestion is further away than this. */
 const segmentCost = 3;
 const slash = 0x2f;
 
 /**
- * The most similar key that differs in a few characters or in one segment. Undefined if there is none. Scans all keys once, which
- * takes less than 0.1 s for 100,000.
+ * The most similar key that differs in a few characters, or by one segment too many or too few. Undefined if there is none: a sibling with
+ * another name is no typo. Scans all keys once, which takes less than 0.1 s for 100,000.
  */
 export function nearestKey(unknownKey: string, keys: Iterable<string>): string | undefined {
   let nearest: string | undefined;
@@ -43,12 +43,9 @@ function keyDistance(a: string, b: string, limit: number): number {
   const segmentsOfA = restOfA.split('/');
   const segmentsOfB = restOfB.split('/');
   if (segmentsOfA.length !== segmentsOfB.length) return Infinity;
-  // Without this condition for replacing a whole segment, any two keys of one segment would be near.
-  const sharesOuterSegment = prefixLength > '/'.length || suffixLength > '/'.length;
-  const replacementCost = sharesOuterSegment ? segmentCost : Infinity;
   let distance = 0;
   for (const [index, segment] of segmentsOfA.entries()) {
-    distance += typoDistance(segment, segmentsOfB[index] ?? '') ?? replacementCost;
+    distance += typoDistance(segment, segmentsOfB[index] ?? '') ?? Infinity;
     if (distance > limit) break;
   }
   return distance;
