@@ -134,7 +134,7 @@ describe('an incident', () => {
       look(first, [db9], minuteMs);
       nowMs += 3600_000;
       const sinceMs = nowMs - minuteMs;
-      const anew = [{ ...db9, sinceMs, wasOverBefore: true }];
+      const anew = [{ ...db9, sinceMs, wasOverAtMs: sinceMs }];
       look(which === 'another' ? new IncidentTracker() : first, anew, minuteMs);
       look(new IncidentTracker(), anew, minuteMs);
       expect(times()).toMatchObject([{ sinceMs }, { sinceMs: 500, untilMs: sinceMs, isLate: true }]);

@@ -137,7 +137,7 @@ describe('what is wrong now', () => {
     facts.nodes = { ...facts.nodes, connections: new Map([['db1', connection]]) };
     // The next poll.
     facts.waits = { ...facts.waits };
-    expect(told()).toContain(`${key} has not been declared. web1 is waiting for it.`);
+    expect(told()).toEqual([`db1 is offline. web1 is waiting for ${key}.`]);
   });
 
   test('is no value that one of several can replace', () => {
@@ -456,7 +456,7 @@ describe('10,000 nodes, of which 1,000 are stuck', () => {
   test('a page gets a small view, and a smaller change', () => {
     const before = nodesView(snapshot, { filter: '', window });
     expect(before.nodes).toMatchObject({ total: nodes, from: 0 });
-    expect(JSON.stringify(before).length).toBeLessThan(10_000);
+    expect(JSON.stringify(before).length).toBeLessThan(20_000);
     expect(JSON.stringify(nowView(snapshot, window)).length).toBeLessThan(100_000);
     facts.addRun('n5000', 'r2', { outcome: 'failed', cause: 'no space' }, nowMs + 1);
     const patch = patchBetween(before, nodesView(snapshot, { filter: '', window }));

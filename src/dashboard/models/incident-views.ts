@@ -2,6 +2,9 @@
 import type { Action, Link, NameSample, Rows } from './parts.ts';
 import type { Topic } from './topics.ts';
 
+/** In characters. */
+export const noteLengthMax = 500;
+
 /** An incident in a few sentences. */
 export interface IncidentSummary {
   /** Part of the incident's URL. The same cause always has the same id. */
@@ -27,6 +30,8 @@ export interface IncidentRow extends IncidentSummary {
   readonly actions: readonly Action[];
   /** The clients that it blocks. */
   readonly held: NameSample;
+  /** How many nodes it is about. A new note covers these. */
+  readonly nodeCount: number;
   /** A link for each symptom. */
   readonly details: readonly Link[];
   readonly notes: readonly IncidentNote[];
@@ -46,6 +51,10 @@ export interface IncidentNote {
   readonly isOnIt: boolean;
   readonly text: string;
   readonly snoozedUntilMs?: number;
+  /** The nodes that the incident has affected only since the note was written: 'web3 and web4'. */
+  readonly excludes?: string;
+  /** The note has a snooze that no longer applies, because the incident has got worse. */
+  readonly isSnoozeOverridden?: true;
 }
 
 /** One occurrence of an incident. */

@@ -19,7 +19,7 @@ export interface NodeRow {
   readonly id: string;
   readonly node: string;
   readonly tone: StatusTone;
-  /** 'away', 'applying', 'waiting', the last outcome of Puppet, or else `noPuppetRun`. */
+  /** 'offline', 'stuck', 'keeps its turn', 'applying', 'waiting', the last outcome of Puppet, or else `noPuppetRun`. */
   readonly status: string;
   readonly detail: string;
   /** Absent if it has never run. */

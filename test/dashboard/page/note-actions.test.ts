@@ -6,7 +6,7 @@ const note = { id: 'ann', who: 'ann', atMs: 0, isOnIt: false, text: 'new disk', 
 
 /** The requests of the claim and the snooze, if their dialogs are confirmed unchanged. */
 const confirmed = (viewer: string, nowMs: number) =>
-  noteActionsFor({ id: 'a1', notes: [note] }, viewer)
+  noteActionsFor({ id: 'a1', notes: [note], nodeCount: 1 }, viewer)
     .slice(0, 2)
     .map((action) =>
       withInput(action, { text: initialText(action), forMs: action.spans?.[0]?.ms ?? 0 }, nowMs),

@@ -77,7 +77,8 @@ export const IncidentCard = ({ incident, isOnOwnPage = false }: IncidentCardProp
             </strong>
           )}
         </p>
-        <Actions actions={actions} highlightsFirst />
+        {/* Forgetting a node cannot be undone, and fixes nothing. */}
+        <Actions actions={actions} highlightsFirst={actions[0]?.request.name !== 'forget'} />
       </div>
       {blockedNodes.total > 0 && <BlockedNodes nodes={blockedNodes} />}
       {notes.length > 0 && (
@@ -124,7 +125,7 @@ const BlockedNodes = ({ nodes: { total, first } }: { readonly nodes: NameSample 
 );
 
 const NoteText = ({
-  note: { who, atMs, isOnIt, text, snoozedUntilMs },
+  note: { who, atMs, isOnIt, text, snoozedUntilMs, excludes, isSnoozeOverridden },
 }: {
   readonly note: IncidentNote;
 }): JSX.Element => (
@@ -139,6 +140,12 @@ const NoteText = ({
           , snoozed until <Timestamp atMs={snoozedUntilMs} />
         </>
       )}
+      {excludes !== undefined && (
+        <>
+          , not for <bdi>{excludes}</bdi>
+        </>
+      )}
+      {isSnoozeOverridden === true && ', no longer snoozed because the incident got worse'}
     </span>
     {text !== '' && (
       <>

@@ -27,6 +27,8 @@ export interface HistoryFacts {
 export interface ObservedIncidents extends Pick<Observation, 'present' | 'isWhole'> {
   /** The ids of all active incidents, including warnings, which are not recorded. */
   readonly ids: ReadonlySet<string>;
+  /** The ids of the incidents with notes about an offline node that is connected again. */
+  readonly reconnectedIds: ReadonlySet<string>;
   /** The ids that incidents of runs with private output have, or had. */
   readonly privateIds: readonly string[];
 }
@@ -42,23 +44,29 @@ export interface RecorderOptions {
 }
 
 export const recordIncidents = async (options: RecorderOptions): Promise<void> => {
-  const { client, history, observe, nowMs, signal } = options;
   const tracker = new IncidentTracker();
-  while (!signal.aborted) {
-    const observed = observe();
-    if (observed !== undefined) {
-      const { records, notes } = history();
-      const notesOf = (id: string): readonly Note[] => [...(notes.get(id)?.values() ?? [])];
-      const writes = tracker.next({ ...observed, records, notesOf, nowMs: nowMs() });
-      for (const write of [...writes, ...privateOutputRemovals(records, observed.privateIds)])
-        await writeRecord(client, write, notesOf(write.id));
-      // Delete notes only if all data could be read. Otherwise an active incident may be missing from `ids`.
-      if (observed.isWhole)
-        for (const key of expiredNoteKeys(notes, observed.ids, nowMs()))
-          await ignoreStoreErrors(client.delete(key, { timeoutMs }));
-    }
-    await pause(intervalMs, signal);
+  while (!options.signal.aborted) {
+    await recordOnce(tracker, options);
+    await pause(intervalMs, options.signal);
   }
+};
+
+export const recordOnce = async (
+  tracker: IncidentTracker,
+  { client, history, observe, nowMs }: Omit<RecorderOptions, 'signal'>,
+): Promise<void> => {
+  const observed = observe();
+  if (observed === undefined) return;
+  const { records, notes } = history();
+  const notesOf = (id: string): readonly Note[] => [...(notes.get(id)?.values() ?? [])];
+  const writes = tracker.next({ ...observed, records, notesOf, nowMs: nowMs() });
+  for (const write of [...writes, ...privateOutputRemovals(records, observed.privateIds)])
+    // An incident that continues as a warning keeps its notes, even if its record is deleted.
+    await writeRecord(client, write, observed.ids.has(write.id) ? [] : notesOf(write.id));
+  // Delete notes only if all data could be read. Otherwise an active incident may be missing from `ids`.
+  if (observed.isWhole)
+    for (const key of expiredNoteKeys({ records, notes }, observed, nowMs()))
+      await ignoreStoreErrors(client.delete(key, { timeoutMs }));
 };
 
 /** Stored records can quote private output. */
@@ -76,16 +84,22 @@ const privateOutputRemovals = (
 /**
  * The notes whose incident is inactive and that are older than a week, the longest snooze. Notes are normally deleted with their
  * incident's record, but warnings and short incidents have no record.
+ *
+ * Notes on an offline node expire once it has reconnected and the history has copied them. A reconnection can leave no trace in the store,
+ * so they would otherwise apply to the node's next outage.
  */
 const expiredNoteKeys = (
-  notes: HistoryFacts['notes'],
-  activeIds: ReadonlySet<string>,
+  { records, notes }: Pick<HistoryFacts, 'records' | 'notes'>,
+  { ids: activeIds, reconnectedIds }: ObservedIncidents,
   nowMs: number,
 ): readonly string[] => {
   const keys: string[] = [];
   for (const [id, byAuthor] of notes) {
     if (activeIds.has(id)) continue;
-    for (const { who, atMs } of byAuthor.values()) if (atMs < nowMs - weekMs) keys.push(noteKey(id, who));
+    const isStillOpen = records.get(id)?.times.some(({ untilMs }) => untilMs === undefined) === true;
+    if (isStillOpen) continue;
+    for (const { who, atMs } of byAuthor.values())
+      if (reconnectedIds.has(id) || atMs < nowMs - weekMs) keys.push(noteKey(id, who));
   }
   return keys;
 };

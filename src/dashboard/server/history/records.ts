@@ -38,6 +38,8 @@ export const timestamp = v.pipe(
 /** One occurrence of an incident. */
 const occurrence = v.object({
   sinceMs: timestamp,
+  /** The latest known time without the problem. Older notes are about an earlier occurrence. */
+  wasOverAtMs: v.exactOptional(timestamp),
   /** Absent while the incident is active. */
   untilMs: v.exactOptional(timestamp),
   /** No dashboard was running when it ended, so `untilMs` may be too late. */
@@ -61,6 +63,10 @@ const note = v.object({
   isOnIt: v.boolean(),
   text: v.string(),
   snoozedUntilMs: v.exactOptional(timestamp),
+  /** The nodes that the incident was about when the note was written. Absent in notes of release 0.5. */
+  nodes: v.exactOptional(v.array(v.string())),
+  /** The incident was only a warning then. */
+  wasWarning: v.exactOptional(v.boolean()),
 });
 
 export type Occurrence = Readonly<v.InferOutput<typeof occurrence>>;
@@ -70,7 +76,7 @@ export interface IncidentRecord {
   /** The incident's occurrences, newest first. */
   readonly times: readonly Occurrence[];
 }
-type NoteValue = Readonly<v.InferOutput<typeof note>>;
+export type NoteValue = Readonly<v.InferOutput<typeof note>>;
 export interface Note extends NoteValue {
   readonly who: string;
   readonly atMs: number;

@@ -7,6 +7,7 @@
  * Several dashboards may record at once, or none. When an occurrence is closed, people's notes on it are copied into `said`.
  */
 import type { IncidentSummary } from '../../models/index.ts';
+import { notesFromMs } from './continuity.ts';
 import { weekMs, type IncidentRecord, type Occurrence, type Note } from './records.ts';
 
 /** Shorter incidents are not recorded, and a shorter gap does not end an incident. */
@@ -18,8 +19,8 @@ const effectLengthMax = 500;
 export interface ActiveIncident extends IncidentSummary {
   /** How many nodes are affected. */
   readonly nodes: number;
-  /** True if the incident is known to have been inactive just before `sinceMs`. */
-  readonly wasOverBefore?: boolean;
+  /** The latest time at which the incident is known to have been inactive. */
+  readonly wasOverAtMs?: number | undefined;
 }
 
 export interface HistoryWrite {
@@ -34,6 +35,8 @@ export interface HistoryWrite {
 interface TrackedIncident {
   readonly firstSeenMs: number;
   lastSeenMs: number;
+  /** Since when complete observations have lacked the incident, without a break. */
+  absentSinceMs?: number | undefined;
   /** Earlier occurrences had ended by this time. -Infinity if unknown. */
   readonly earlierEndedByMs: number;
   /** The incident when it affected the most nodes. */
@@ -63,9 +66,11 @@ export class IncidentTracker {
     const writes: HistoryWrite[] = [];
     for (const [id, tracked] of this.#tracked) {
       const before = records.get(id);
-      const stored = storedOccurrences(tracked, before);
+      const stored = storedOccurrences(tracked, before, notesOf(id));
       const isActive = tracked.lastSeenMs === nowMs;
-      const hasEnded = isWhole && nowMs - tracked.lastSeenMs >= debounceMs;
+      // Time without data does not count: waiters return only some time after the servers.
+      tracked.absentSinceMs = isWhole && !isActive ? (tracked.absentSinceMs ?? nowMs) : undefined;
+      const hasEnded = nowMs - (tracked.absentSinceMs ?? nowMs) >= debounceMs;
       let updated: readonly Occurrence[] | undefined;
       if (isActive) {
         updated = withOccurrenceOpened(tracked, stored);
@@ -75,7 +80,7 @@ export class IncidentTracker {
       }
       if (updated !== undefined) writes.push({ id, before, times: withinRetention(updated, nowMs) });
     }
-    if (isWhole) writes.push(...this.#cleanUpWrites(records, nowMs));
+    if (isWhole) writes.push(...this.#cleanUpWrites({ records, notesOf, nowMs }));
     return withinLimit(writes, records);
   }
 
@@ -99,7 +104,11 @@ export class IncidentTracker {
   }
 
   /** Closes occurrences that ended while no dashboard was running, and deletes records older than a week. */
-  #cleanUpWrites(records: ReadonlyMap<string, IncidentRecord>, nowMs: number): readonly HistoryWrite[] {
+  #cleanUpWrites({
+    records,
+    notesOf,
+    nowMs,
+  }: Omit<Observation, 'present' | 'isWhole'>): readonly HistoryWrite[] {
     // A tracker that has just started may not have observed all active incidents yet.
     if (nowMs - (this.#startedAtMs ?? nowMs) < debounceMs) return [];
     const writes: HistoryWrite[] = [];
@@ -108,7 +117,8 @@ export class IncidentTracker {
       if (hasOpenOccurrence(record)) {
         // Leave a recently written occurrence open: another dashboard may have noticed the incident before this one.
         if (nowMs - record.changedAtMs < 2 * debounceMs) continue;
-        writes.push({ id, before: record, times: withinRetention(closedLate(record, nowMs), nowMs) });
+        const times = closedLate(record, nowMs, notesOf(id));
+        writes.push({ id, before: record, times: withinRetention(times, nowMs) });
       } else if (record.times.length === 0 || endedAtMs(record) < nowMs - weekMs) {
         writes.push(deletionOf(id, record));
       }
@@ -118,10 +128,8 @@ export class IncidentTracker {
 }
 
 /** The latest time before now at which the incident is known to have been inactive. -Infinity if there is none. */
-const lastKnownInactiveMs = ({ sinceMs, wasOverBefore }: ActiveIncident, nowMs: number): number => {
-  if (wasOverBefore !== true) return -Infinity;
-  return Math.floor(Math.min(sinceMs ?? nowMs, nowMs - 1));
-};
+const lastKnownInactiveMs = ({ wasOverAtMs = -Infinity }: ActiveIncident, nowMs: number): number =>
+  Math.floor(Math.min(wasOverAtMs, nowMs - 1));
 
 const hasOpenOccurrence = ({ times: [latest] }: IncidentRecord): boolean =>
   latest !== undefined && latest.untilMs === undefined;
@@ -133,7 +141,22 @@ const endedAtMs = ({ times: [latest] }: IncidentRecord): number => latest?.until
 const closedLate = (
   { times: [latest, ...earlier] }: IncidentRecord,
   untilMs: number,
-): readonly Occurrence[] => (latest === undefined ? [] : [{ ...latest, untilMs, isLate: true }, ...earlier]);
+  notes: readonly Note[],
+): readonly Occurrence[] => {
+  // Later notes are about the next occurrence.
+  const notesUntilEnd = notes.filter(({ atMs }) => atMs <= untilMs);
+  return latest === undefined ? [] : withNotes({ ...latest, untilMs, isLate: true }, earlier, notesUntilEnd);
+};
+
+/** Copies an occurrence's notes into it, and puts it before the earlier ones. */
+const withNotes = (
+  occurrence: Occurrence,
+  earlier: readonly Occurrence[],
+  notes: readonly Note[],
+): readonly Occurrence[] => {
+  const fromMs = notesFromMs(occurrence, earlier);
+  return [{ ...occurrence, said: notes.filter(({ atMs }) => atMs >= fromMs).map(noteText) }, ...earlier];
+};
 
 const deletionOf = (id: string, record: IncidentRecord): HistoryWrite => ({ id, before: record });
 
@@ -159,10 +182,11 @@ const withinLimit = (
 const storedOccurrences = (
   { earlierEndedByMs }: TrackedIncident,
   record: IncidentRecord | undefined,
+  notes: readonly Note[],
 ): readonly Occurrence[] => {
   if (record === undefined) return [];
   const hasMissedEnd = hasOpenOccurrence(record) && record.changedAtMs < earlierEndedByMs;
-  return hasMissedEnd ? closedLate(record, earlierEndedByMs) : record.times;
+  return hasMissedEnd ? closedLate(record, earlierEndedByMs, notes) : record.times;
 };
 
 /** The tracked occurrence as some dashboard has already recorded it: the latest stored one, if the two overlap. */
@@ -192,28 +216,31 @@ const withOccurrenceClosed = (
   stored: readonly Occurrence[],
   notes: readonly Note[],
 ): readonly Occurrence[] | undefined => {
-  const close = (occurrence: Occurrence): Occurrence => ({
-    ...occurrence,
-    untilMs: Math.max(occurrence.sinceMs, tracked.lastSeenMs),
-    said: notes.filter((note) => note.atMs >= occurrence.sinceMs).map(noteText),
-  });
+  const { lastSeenMs, absentSinceMs = lastSeenMs } = tracked;
+  // If data was missing in between, the incident may have lasted until it was first found to be absent.
+  const isLate = absentSinceMs - lastSeenMs > debounceMs;
+  const close = (occurrence: Occurrence, earlier: readonly Occurrence[]): readonly Occurrence[] => {
+    const untilMs = Math.max(occurrence.sinceMs, isLate ? absentSinceMs : lastSeenMs);
+    return withNotes({ ...occurrence, untilMs, ...(isLate && { isLate }) }, earlier, notes);
+  };
   const observed = occurrenceOf(tracked.worst, tracked.firstSeenMs);
   const recorded = findRecorded(tracked, stored);
-  if (recorded === undefined) return isTooShortToRecord(tracked) ? undefined : [close(observed), ...stored];
+  if (recorded === undefined) return isTooShortToRecord(tracked) ? undefined : close(observed, stored);
   // Another dashboard has already closed it.
   if (recorded.untilMs !== undefined) return undefined;
   const worst = observed.nodes > recorded.nodes ? observed : recorded;
-  return [close({ ...worst, sinceMs: recorded.sinceMs }), ...stored.slice(1)];
+  return close({ ...worst, sinceMs: recorded.sinceMs }, stored.slice(1));
 };
 
 const withinRetention = (times: readonly Occurrence[], nowMs: number): readonly Occurrence[] =>
   times.filter(({ untilMs = nowMs }) => untilMs >= nowMs - weekMs).slice(0, occurrencesMax);
 
 const occurrenceOf = (
-  { what, moment, effect, nodes, sinceMs }: ActiveIncident,
+  { what, moment, effect, nodes, sinceMs, wasOverAtMs }: ActiveIncident,
   firstSeenMs: number,
 ): Occurrence => ({
   sinceMs: Math.round(sinceMs ?? firstSeenMs),
+  ...(wasOverAtMs !== undefined && { wasOverAtMs: Math.floor(wasOverAtMs) }),
   what,
   moment,
   effect: effect.length <= effectLengthMax ? effect : `${effect.slice(0, effectLengthMax - 1)}…`,

@@ -88,7 +88,7 @@ class RootCauses {
 export const incidentIdOf = (subject: Subject): string =>
   createHash('sha256').update(subject).digest('hex').slice(0, 12);
 
-const incidentOf = (
+export const incidentOf = (
   subject: Subject,
   symptoms: readonly [Symptom, ...Symptom[]],
   plans: readonly RunningPlan[],

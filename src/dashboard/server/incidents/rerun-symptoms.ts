@@ -6,7 +6,15 @@ import { nameRangesText } from './texts.ts';
 
 const byName = new Intl.Collator('en', { numeric: true });
 
-const holdSymptom = (code: string, held: readonly NodeReport[]): Symptom => {
+type Inputs = Pick<Snapshot, 'facts' | 'nodes'>;
+
+/** The nodes whose failed Puppet runs cause the hold. An offline node is omitted, since its incident is only a warning. */
+const failedNodesBehind = (held: readonly NodeReport[], { byName }: Inputs['nodes']): readonly string[] => {
+  const failed = held.flatMap(({ node, code, failedNodes = [] }) => (code === 'failed' ? node : failedNodes));
+  return [...new Set(failed)].filter((node) => byName.get(node)?.connection.kind !== 'away');
+};
+
+const holdSymptom = (code: string, held: readonly NodeReport[], nodes: Inputs['nodes']): Symptom => {
   const names = held.map(({ node }) => node).toSorted(byName.compare);
   const [detail = '', ...otherDetails] = new Set(held.map((node) => node.detail));
   const sinceMs = Math.min(...held.map(({ outdatedSinceMs = Infinity }) => outdatedSinceMs));
@@ -16,7 +24,7 @@ const holdSymptom = (code: string, held: readonly NodeReport[]): Symptom => {
     subject: `reruns ${code}`,
     severity: 'bad',
     // The failed Puppet run has an incident already.
-    because: code === 'failed' ? names.map((node) => `node ${node}` as const) : [],
+    because: failedNodesBehind(held, nodes).map((node) => `node ${node}` as const),
     broken: [],
     blocked: [new Set(names)],
     what,
@@ -33,7 +41,7 @@ const holdSymptom = (code: string, held: readonly NodeReport[]): Symptom => {
   };
 };
 
-export const rerunSymptoms = ({ facts }: Pick<Snapshot, 'facts'>): readonly Symptom[] => {
+export const rerunSymptoms = ({ facts, nodes }: Inputs): readonly Symptom[] => {
   const { report } = facts.reruns;
   // In report mode, a hold keeps nothing from running.
   if (report?.mode !== 'on') return [];
@@ -43,6 +51,7 @@ export const rerunSymptoms = ({ facts }: Pick<Snapshot, 'facts'>): readonly Symp
     holdSymptom(
       code,
       held.filter((node) => node.code === code),
+      nodes,
     ),
   );
 };

@@ -36,10 +36,15 @@ export interface Symptom {
   readonly what: string;
   /** The word between `what` and the time: 'since 02:41' for a state, 'at 02:41' for an event. */
   readonly moment: 'since' | 'at';
-  /** When the problem started. */
+  /** When the problem started. A restart of a server, a waiter or the dashboard can move this forward. */
   readonly sinceMs?: number;
-  /** True if the problem is known to have been absent just before `sinceMs`. */
-  readonly wasOverBefore?: boolean;
+  /**
+   * The latest time at which the store shows that the problem was absent. Unlike `sinceMs`, a restart never moves it, so it decides which
+   * notes are about an earlier occurrence. Without it, the incident history decides.
+   */
+  readonly wasOverAtMs?: number;
+  /** Set if the problem is that this node is offline. */
+  readonly offlineNode?: string;
   /** The impact, in whole sentences. */
   readonly effect: string;
   /** Replaces `what` and `effect` on the page. It is never recorded, because others can read the incident history. */

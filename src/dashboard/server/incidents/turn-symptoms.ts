@@ -32,6 +32,7 @@ export const keptTurnSymptom = (holder: TurnParticipant, queue: readonly TurnPar
     moment: 'since',
     // When the holder's program last changed its state, or else when the turn was granted.
     sinceMs: (atWork ?? granted).changedAtMs,
+    wasOverAtMs: granted.changedAtMs,
     effect: `${waitersSentence}${node}: ${holderProblem(holder) ?? ''}`,
     // Replaces `effect` if this symptom is listed under another root cause.
     consequence: `${waitersSentence}${headline}.`,
@@ -45,7 +46,7 @@ export const keptTurnSymptom = (holder: TurnParticipant, queue: readonly TurnPar
  * Whether the node holds the turn although its program has exited. A holder that is merely offline may return at once, so `wait-symptoms.ts`
  * reports it, and only if it blocks others.
  */
-const isKept = (participant: TurnParticipant): boolean =>
+export const isKept = (participant: TurnParticipant): boolean =>
   hasTurn(participant) && participant.atWork?.state !== 'pending' && holderProblem(participant) !== undefined;
 
 export const turnSymptoms = (inputs: Pick<Snapshot, 'facts'>): readonly Symptom[] => {

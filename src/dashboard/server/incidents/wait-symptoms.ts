@@ -16,6 +16,7 @@ import type { Action, RowRange } from '../../models/index.ts';
 import type { Snapshot } from '../views/snapshot.ts';
 import type { WaitCause } from '../views/wait-causes.ts';
 import { NameUnion } from './name-union.ts';
+import { offlineFields } from './offline-symptoms.ts';
 import type { Symptom } from './symptom.ts';
 import { namesText, valueName, pluralize } from './texts.ts';
 import { keptTurnSymptom } from './turn-symptoms.ts';
@@ -126,9 +127,7 @@ type Description = Pick<
 const describeUndeclaredKey = (group: CauseGroup, inputs: Inputs): Description => {
   const [first] = group;
   const { key, node } = first.missing;
-  // Blame the node that should publish the key, unless a key with a similar name exists, which suggests a typo.
-  const similarKey = inputs.facts.waits.similarKeys.get(key);
-  const owner = similarKey ? undefined : node;
+  const owner = node === undefined || isProbablyMisspelt(key, inputs) ? undefined : node;
   return {
     subject: `key ${key}`,
     because: owner === undefined ? [] : [`node ${owner}`],
@@ -140,6 +139,14 @@ const describeUndeclaredKey = (group: CauseGroup, inputs: Inputs): Description =
       actions: (offers: Snapshot['offers']) => puppetRunActions(owner, inputs, offers),
     }),
   };
+};
+
+/** A key with a similar name suggests a typo, but not if the node is offline, which explains the missing key better. */
+const isProbablyMisspelt = (key: string, { waits }: Inputs): boolean => {
+  const { rootCause } = waits.explainKey(key).diagnosis;
+  return (
+    rootCause.kind === 'unannounced' && rootCause.nearest !== undefined && rootCause.awaySinceMs === undefined
+  );
 };
 
 /** Offers a Puppet run, unless the node is offline now. */
@@ -165,13 +172,7 @@ const describeFailedProducer = (group: CauseGroup, node: string, inputs: Inputs)
   const isOneValue = group.length === 1;
   const valuesText = isOneValue ? `its ${valueName(key)}` : `${group.length} of its values`;
   if (cause === 'gone')
-    return {
-      subject: `node ${node}`,
-      because: [],
-      broken: [node],
-      what: `${node} is offline`,
-      effect: waitersText(group, valuesText),
-    };
+    return { ...offlineFields(node, inputs.facts), effect: waitersText(group, valuesText) };
   const { rootCause } = inputs.waits.explainKey(key).diagnosis;
   const reason = rootCause.kind === 'rejected' ? ` ${node} reported: ${rootCause.message}` : '';
   const failureText = producerTexts[cause]?.(valuesText) ?? `has not published ${valuesText}`;
@@ -180,7 +181,8 @@ const describeFailedProducer = (group: CauseGroup, node: string, inputs: Inputs)
     : `${group.length} values from ${node}`;
   return {
     subject: `values of ${node}`,
-    because: [`node ${node}`],
+    // The two differ if a user has written the key on a node's behalf.
+    because: [`node ${node}`, `node ${missing.node ?? node}`],
     broken: [node],
     what: `${node} ${failureText}`,
     effect: waitersText(group, isOneValue ? 'it' : 'them') + reason,

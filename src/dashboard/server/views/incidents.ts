@@ -3,9 +3,19 @@
  *
  * An incident groups the symptoms (observed problems) that have one root cause. An occurrence is one period in which it was active.
  */
-import type { Action, IncidentRow, OccurrenceRow, ViewOf, RowRange } from '../../models/index.ts';
-import { weekMs, type Note } from '../history/records.ts';
-import type { Incident } from '../incidents/incidents.ts';
+import type {
+  Action,
+  IncidentNote,
+  IncidentRow,
+  OccurrenceRow,
+  ViewOf,
+  RowRange,
+} from '../../models/index.ts';
+import { earliestStartMs } from '../history/continuity.ts';
+import { weekMs } from '../history/records.ts';
+import { nodesOf, notesOf } from '../incidents/notes.ts';
+import { findIncident, listedIncidents, type ListedIncident } from '../incidents/offline-groups.ts';
+import { isRevoked, revokedAdvice } from '../incidents/offline-symptoms.ts';
 import { inPastTense } from '../incidents/past-tense.ts';
 import { summarizeIncident } from '../incidents/summary.ts';
 import { incidentAddress, isAddressInCluster, type IncidentAddress } from './incident-address.ts';
@@ -19,29 +29,42 @@ const blockedClientsMax = 8;
 /** `facts` is what was read from the cluster. `offers` knows which actions the viewer's permissions allow. */
 type Inputs = Pick<Snapshot, 'facts' | 'offers'>;
 
-/** The notes that were written since the incident started. */
-const notesOf = ({ facts }: Pick<Snapshot, 'facts'>, { id, sinceMs = 0 }: Incident): readonly Note[] =>
-  [...(facts.history.notes.get(id)?.values() ?? [])].filter(({ atMs }) => atMs >= sinceMs);
+/** All members of a group have the same notes. */
+const notesOfRow = (inputs: Pick<Snapshot, 'facts'>, incident: ListedIncident): readonly IncidentNote[] =>
+  notesOf(inputs, incident.members?.[0] ?? incident);
 
-export const isSnoozed = (inputs: Pick<Snapshot, 'facts'>, incident: Incident): boolean =>
-  notesOf(inputs, incident).some(({ snoozedUntilMs = 0 }) => snoozedUntilMs > inputs.facts.nowMs);
+export const isSnoozed = (inputs: Pick<Snapshot, 'facts'>, incident: ListedIncident): boolean =>
+  notesOfRow(inputs, incident).some(({ snoozedUntilMs = 0 }) => snoozedUntilMs > inputs.facts.nowMs);
 
-export const incidentRow = (inputs: Inputs, incident: Incident): IncidentRow => {
-  const { id, symptoms, blocked, failsAtMs } = incident;
+/** How many rows of the Incidents page are not snoozed. */
+export const attentionCount = (snapshot: Snapshot): number =>
+  listedIncidents(snapshot).filter((incident) => !isSnoozed(snapshot, incident)).length;
+
+/** Symptoms are shared between viewers, but only some viewers may know of a revocation. */
+const adviceOf = (inputs: Inputs, { symptoms: [rootCause], members }: ListedIncident): string => {
+  const { offlineNode } = members?.[0]?.symptoms[0] ?? rootCause;
+  if (offlineNode === undefined || !isRevoked(inputs, offlineNode)) return rootCause.advice;
+  return revokedAdvice(members === undefined ? offlineNode : 'these nodes');
+};
+
+export const incidentRow = (inputs: Inputs, incident: ListedIncident): IncidentRow => {
+  const { id, symptoms, blocked, sinceMs, failsAtMs } = incident;
   const [rootCause, ...others] = symptoms;
   const shownSymptoms = symptoms.slice(0, symptomsMax);
-  const notes = notesOf(inputs, incident);
+  const record = inputs.facts.history.records.get(id);
   // `forViewer` has more detailed texts, which the page may show but the stored history must not contain.
   const detailedRootCause = { ...rootCause, ...rootCause.forViewer };
   return {
     ...summarizeIncident({ ...incident, symptoms: [detailedRootCause, ...others] }),
+    ...(sinceMs !== undefined && { sinceMs: earliestStartMs({ ...rootCause, sinceMs }, record) }),
     weight: rootCause.severity,
-    next: rootCause.advice,
+    next: adviceOf(inputs, incident),
     ...(failsAtMs !== undefined && { failsAtMs }),
     held: { total: blocked.size, first: blocked.first(blockedClientsMax) },
+    nodeCount: nodesOf(incident).length,
     details: shownSymptoms.map((symptom) => symptom.detailsLink),
     actions: deduplicate(shownSymptoms.flatMap(({ actions }) => actions?.(inputs.offers) ?? [])),
-    notes: notes.map(({ who, ...note }) => ({ id: who, who, ...note })),
+    notes: notesOfRow(inputs, incident),
     mayReply: inputs.offers.mayReplyTo(id),
     address: incidentAddress(inputs.facts, id),
   };
@@ -58,13 +81,14 @@ export const occurrencesOfLastWeek = (inputs: Pick<Snapshot, 'facts'>): readonly
   const fromMs = inputs.facts.nowMs - weekMs;
   const rows: OccurrenceRow[] = [];
   for (const [id, record] of records) {
-    for (const occurrence of record.times) {
+    for (const [index, occurrence] of record.times.entries()) {
       const { sinceMs, untilMs = Infinity } = occurrence;
       if (untilMs > fromMs)
         rows.push({
           ...occurrence,
           ...(untilMs < Infinity && inPastTense(occurrence)),
-          id: `${id} ${sinceMs}`,
+          // An offline node has several occurrences with one start if its waiters come and go.
+          id: `${id} ${sinceMs} ${record.times.length - index}`,
           address: incidentAddress(inputs.facts, id, sinceMs),
         });
     }
@@ -87,7 +111,7 @@ export const incidentsView = (
 
 /** The page behind an incident's link: the active incident (`present`) or a finished occurrence (`past`), and the other occurrences. */
 export const incidentView = (snapshot: Snapshot, address: IncidentAddress): ViewOf<'incident'> => {
-  const { facts, incidents } = snapshot;
+  const { facts } = snapshot;
   const { cluster, id, atMs } = address;
   if (!isAddressInCluster(address, facts)) return { kind: 'incident', cluster, isHere: false, others: [] };
   const common = { kind: 'incident', cluster, isHere: true } as const;
@@ -100,7 +124,7 @@ export const incidentView = (snapshot: Snapshot, address: IncidentAddress): View
 
   // A link to a finished occurrence shows that one, even if the incident is active again.
   const linksToFinishedOccurrence = atMs !== undefined && closest?.untilMs !== undefined;
-  const activeIncident = incidents.find((incident) => incident.id === id);
+  const activeIncident = findIncident(snapshot, id);
   if (activeIncident !== undefined && !linksToFinishedOccurrence)
     return { ...common, present: incidentRow(snapshot, activeIncident), others };
   if (closest !== undefined) return { ...common, past: closest, others };

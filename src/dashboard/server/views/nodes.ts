@@ -7,13 +7,11 @@ import {
   principalDisplayName,
   placeText,
   toneOf,
-  type MissingKey,
   type NodeRun,
   type NodeState,
   type RunOutcome,
 } from '../../../orchestration/waits/index.ts';
 import type { NodeRecord } from '../../../orchestration/plans/model/index.ts';
-import { noPuppetRun } from '../../models/index.ts';
 import type {
   NodeWait,
   OutdatedValue,
@@ -26,13 +24,11 @@ import type {
 import { selectNodesByFilter } from './chosen-nodes.ts';
 import { lastOrderOf } from './last-orders.ts';
 import { recentOrdersOf } from './node-orders.ts';
+import { shownNodes } from './node-status.ts';
 import { nodeReruns } from './reruns.ts';
 import type { Snapshot } from './snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { allTurns, turnsText } from './turns.ts';
-
-/** A node without Puppet runs may still do other work, so the status says which kind of run it lacks. */
-const statusOf = ({ status }: NodeState): string => (status === 'no run' ? noPuppetRun : status);
 
 const connectionTexts = { connected: 'connected', away: 'offline', unknown: 'connection unknown' };
 
@@ -64,9 +60,8 @@ const countsOf = (nodes: readonly NodeState[]): Counts => {
   const cached = countsCache.get(nodes);
   if (cached !== undefined) return cached;
   const counts = new Map<string, { tone: StatusTone; count: number }>();
-  for (const state of nodes) {
-    const status = statusOf(state);
-    const count = counts.get(status) ?? { tone: state.tone, count: 0 };
+  for (const { status, tone } of nodes) {
+    const count = counts.get(status) ?? { tone, count: 0 };
     count.count += 1;
     counts.set(status, count);
   }
@@ -80,16 +75,21 @@ const filterNodes = (
   snapshot: Snapshot,
   filter: string,
 ): { readonly shown: readonly NodeState[]; readonly selectorProblem?: string | undefined } => {
-  const allNodes = snapshot.nodes.sorted;
+  const allNodes = shownNodes(snapshot).sorted;
   if (filter === '') return { shown: allNodes };
   const namesOrProblem = selectNodesByFilter(snapshot, filter);
   if (typeof namesOrProblem === 'object')
     return { shown: allNodes.filter(({ node }) => namesOrProblem.has(node)) };
   const searchText = filter.toLowerCase();
+  // The status also matches as `futurestore nodes --json` spells it.
+  const statusesOf = ({ node, status }: NodeState): readonly string[] => [
+    status,
+    snapshot.nodes.byName.get(node)?.status ?? '',
+  ];
   const shown = allNodes.filter(
     (state) =>
       state.node.toLowerCase().includes(searchText) ||
-      [state.status, statusOf(state)].some((status) => status.toLowerCase().includes(searchText)) ||
+      statusesOf(state).some((status) => status.toLowerCase().includes(searchText)) ||
       connectionTexts[state.connection.kind] === searchText,
   );
   return { shown, selectorProblem: namesOrProblem };
@@ -99,27 +99,24 @@ export const nodesView = (
   snapshot: Snapshot,
   { filter, window }: { readonly filter: string; readonly window: RowRange },
 ): ViewOf<'nodes'> => {
-  const { waits } = snapshot;
   const { shown, selectorProblem } = filterNodes(snapshot, filter);
   const turns = allTurns(snapshot);
   return {
     kind: 'nodes',
     nodes: rowsInRange(shown, window, (state) => {
-      const { node, tone, detail, sinceMs, connection } = state;
-      const status = statusOf(state);
+      const { node, tone, status, detail, sinceMs, connection } = state;
       const lastOrder = lastOrderOf(snapshot.plans, node);
-      const stalled = status === 'waiting' ? stalledWaitOf(waits, node) : undefined;
       const aboutParts = [
-        status === 'away' ? '' : connectionTexts[connection.kind],
+        connection.kind === 'away' ? '' : connectionTexts[connection.kind],
         ...factTexts(node, snapshot.facts.nodes.nodeRecords.get(node)),
         turnsText(turns, node),
       ];
       return {
         id: node,
         node,
-        tone: stalled === undefined ? tone : 'bad',
+        tone,
         status,
-        detail: stalled?.explanation ?? detail,
+        detail,
         ...(sinceMs !== undefined && { sinceMs }),
         about: aboutParts.filter(Boolean).join(' · '),
         ...(lastOrder && { lastOrder }),
@@ -130,19 +127,14 @@ export const nodesView = (
   };
 };
 
-/** The first value that the node awaits and nothing is working on. Its `story` explains why it is missing. */
-const stalledWaitOf = ({ byNode }: Snapshot['waits'], node: string): MissingKey | undefined =>
-  byNode.get(node)?.find(({ waiter, missing }) => waiter.isStalled && missing.isStalled)?.missing;
-
 /** The status at the top of a node's page. A node without a state may still be known from its waits. */
 const headlineOf = (
   state: NodeState | undefined,
   waits: readonly NodeWait[],
 ): Pick<ViewOf<'node'>, 'isKnown' | 'tone' | 'status'> => {
-  const isStalled = waits.some((wait) => wait.isStalled);
-  if (state !== undefined)
-    return { isKnown: true, tone: isStalled ? 'bad' : state.tone, status: statusOf(state) };
-  if (waits.length > 0) return { isKnown: true, tone: isStalled ? 'bad' : 'waiting', status: 'waiting' };
+  if (state !== undefined) return { isKnown: true, tone: state.tone, status: state.status };
+  if (waits.some(({ isStalled }) => isStalled)) return { isKnown: true, tone: 'bad', status: 'stuck' };
+  if (waits.length > 0) return { isKnown: true, tone: 'waiting', status: 'waiting' };
   return { isKnown: false, tone: 'off', status: 'unknown' };
 };
 
@@ -155,7 +147,7 @@ const lastContactOf = (state: NodeState | undefined): Pick<ViewOf<'node'>, 'away
 };
 
 export const nodeView = (snapshot: Snapshot, { node }: { readonly node: string }): ViewOf<'node'> => {
-  const state = snapshot.nodes.byName.get(node);
+  const state = shownNodes(snapshot).byName.get(node);
   const waits = nodeWaits(snapshot, node);
   const [latestRun] = state?.runs ?? [];
   const principal = principalOf(snapshot, node);

@@ -3,10 +3,12 @@
  * that could not be read.
  */
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
-import type { NowView, ViewOf, RowRange } from '../../models/index.ts';
+import { noPuppetRun, type NowView, type ViewOf, type RowRange } from '../../models/index.ts';
+import { listedIncidents } from '../incidents/offline-groups.ts';
 import { nodesFailedInPlans, symptomsOfRun } from '../incidents/plan-symptoms.ts';
 import { isReportable } from '../incidents/wait-symptoms.ts';
 import { incidentRow, isSnoozed, occurrencesOfLastWeek } from './incidents.ts';
+import { shownNodes } from './node-status.ts';
 import type { Snapshot } from './snapshot.ts';
 import { rowsInRange } from './rows.ts';
 import { idOfWait } from './wait-causes.ts';
@@ -16,11 +18,10 @@ import { problemOfServer } from '../incidents/server-health.ts';
 const pastIncidentsMax = 4;
 
 export const nowView = (snapshot: Snapshot, window: RowRange): ViewOf<'now'> => {
-  const { facts, incidents, calm } = snapshot;
-  // An operator snoozes an incident by adding a note to it.
-  const hasNotes = facts.history.notes.size > 0;
-  const snoozed = hasNotes ? incidents.filter((incident) => isSnoozed(snapshot, incident)) : [];
-  const unsnoozed = incidents.filter((incident) => !snoozed.includes(incident));
+  const { facts, calm } = snapshot;
+  const { snoozed = [], unsnoozed = [] } = Object.groupBy(listedIncidents(snapshot), (incident) =>
+    isSnoozed(snapshot, incident) ? 'snoozed' : 'unsnoozed',
+  );
   const snoozedLast = [...unsnoozed, ...snoozed];
   return {
     kind: 'now',
@@ -64,9 +65,9 @@ export const healthyCounts = ({
   const blocked = blockedByIncidents(waits, facts.nowMs);
   // A node's newest run comes first.
   const nodesRunningPuppet = nodes.sorted.filter(({ runs }) => runs[0]?.isRunning === true);
-  const goodNodes = nodes.sorted.filter(
+  const goodNodes = shownNodes({ facts, waits, nodes }).sorted.filter(
     ({ tone, status, connection }) =>
-      tone === 'good' || (status === 'no run' && connection.kind === 'connected'),
+      tone === 'good' || (status === noPuppetRun && connection.kind === 'connected'),
   );
   return {
     waits: [...allWaitIds].filter((id) => !blocked.waitIds.has(id)).length,
