@@ -9,7 +9,7 @@ import { planRunKey, questionKey } from '../../src/protocol/keys/index.ts';
 import { writePlanRun } from '../../src/orchestration/plans/records/index.ts';
 import { FakeCluster, nodeRecordOf } from '../cli/runs/support.ts';
 import { approvalOf, planOf, runOf, stepOf } from '../orchestration/plans/engine/support/plans.ts';
-import { FakeFacts, nowMs } from './support/fake-facts.ts';
+import { FakeFacts, nowMs, snapshotOf } from './support/fake-facts.ts';
 import { approvalsView } from '../../src/dashboard/server/views/approvals.ts';
 
 const targets = Array.from({ length: 300 }, (_, at) => `web${at}`);
@@ -90,7 +90,12 @@ test('the dialog shows all nodes, the parameters and the effect of failures, and
     ],
   });
 
-  const actor = { client: cluster.client as Client, principal: 'sso:carol', nowMs: () => nowMs };
+  const actor = {
+    client: cluster.client as Client,
+    principal: 'sso:carol',
+    snapshot: snapshotOf(new FakeFacts()),
+    nowMs: () => nowMs,
+  };
   const request = { name: 'approve', plan: 'release', run: 'r1', step: 'gate' } as const;
   await expect(performAction(actor, picture, { ...request, question: 76 })).rejects.toThrow(
     'is not asking question 76',

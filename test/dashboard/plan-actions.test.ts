@@ -15,7 +15,7 @@ import {
 import type { Plan, PlanResult, Work } from '../../src/orchestration/plans/model/index.ts';
 import { makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
 import { nodeRecordOf, FakeCluster } from '../cli/runs/support.ts';
-import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
+import { FakeFacts, future, nowMs, snapshotOf } from './support/fake-facts.ts';
 
 const run = '20261220-0731-k3f9x2';
 const agent: Work = { kind: 'agent', tags: [] };
@@ -31,7 +31,7 @@ const click = (request: ActionRequest, overrides: Partial<Client> = {}): Promise
   const state = { kind: 'connected', server: { serverName: 'one', principal: 'operators:admin' } };
   const client = { ...cluster.client, state, ...overrides } as Client;
   return performAction(
-    { client, principal: 'operators:admin', nowMs: () => nowMs },
+    { client, principal: 'operators:admin', snapshot: snapshotOf(facts), nowMs: () => nowMs },
     plansSnapshot(facts.plans),
     request,
   ).then(({ text }) => text);
@@ -128,6 +128,7 @@ test('a node that was left half-way is named in the dialog, and nothing starts b
   const actor = {
     client: { ...cluster.client, state } as Client,
     principal: 'operators:admin',
+    snapshot: snapshotOf(facts),
     nowMs: () => nowMs,
   };
   expect(await performAction(actor, plans, resume, [])).toMatchObject({ isHeld: true, warnings: shown });

@@ -44,6 +44,8 @@ export type ActionRequest =
       readonly isOnIt: boolean;
       readonly text: string;
       readonly forMs: number;
+      /** How many nodes the page showed. A snooze is refused if the incident has more now. */
+      readonly nodeCount?: number;
     }
   | { readonly name: 'take-back-note'; readonly incident: string }
   | { readonly name: 'pause-schedule' | 'resume-schedule' | 'remove-schedule'; readonly schedule: string }

@@ -11,7 +11,6 @@ import { setMaxListeners } from 'node:events';
 import { pause } from '../../lib/waiting/index.ts';
 import type { Client, ClientState } from '../../client/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
-import { hasPrivateOutput } from '../../orchestration/plans/model/index.ts';
 import { principalDisplayName } from '../../orchestration/waits/index.ts';
 import { parseOrderKey } from '../../protocol/keys/index.ts';
 import type { ActionOutcome, ActionRequest, ConnectionStatus, Topic } from '../models/index.ts';
@@ -25,9 +24,9 @@ import type { RunArchive } from './facts/followed-archive.ts';
 import type { SubscribeClient } from './facts/followed-keys.ts';
 import type { PollClient } from './facts/polling.ts';
 import type { TopicSubscription, Source } from './source.ts';
+import { observationOf } from './history/observation.ts';
 import { recordIncidents, type ObservedIncidents } from './history/recorder.ts';
-import { incidentIdOf, type Incident } from './incidents/incidents.ts';
-import { summarizeIncident } from './incidents/summary.ts';
+import type { Incident } from './incidents/incidents.ts';
 import { keysUsedBy } from './views/nodes.ts';
 import { nowView } from './views/now.ts';
 import { LazySnapshot } from './views/lazy-snapshot.ts';
@@ -70,9 +69,6 @@ interface ClusterData {
 
 const isAboutServers = ({ subject }: Incident): boolean =>
   subject === 'the cluster' || subject.startsWith('server ');
-
-/** Only severe incidents are recorded. An incident's first symptom is that of its root cause. */
-const isSevere = ({ symptoms }: Incident): boolean => symptoms[0].severity === 'bad';
 
 /** The other views show no reruns, or only the holds that have become incidents. */
 const topicsWithReruns: ReadonlySet<Topic['kind']> = new Set(['reruns', 'flow', 'keys', 'future', 'node']);
@@ -212,7 +208,8 @@ export class ClusterSource implements Source {
   async act(request: ActionRequest, seenWarnings?: readonly string[]): Promise<ActionOutcome> {
     const data = this.#data;
     if (data === undefined) throw new Error('Nothing was done: no server has been reached yet.');
-    const actor = { client: data.client, principal: this.principal, nowMs: () => this.nowMs() };
+    const { client, snapshot } = data;
+    const actor = { client, snapshot, principal: this.principal, nowMs: () => this.nowMs() };
     try {
       return await whileLeaderAnswers(data.client, () =>
         performAction(actor, data.snapshot.plans, request, seenWarnings),
@@ -398,18 +395,7 @@ export class ClusterSource implements Source {
     // While subscriptions are down, their data may be stale. Only server incidents stay current, because the status is polled.
     const isCurrent = this.#disconnection === undefined && facts.isCaughtUp;
     const incidents = isCurrent ? snapshot.incidents : snapshot.incidents.filter(isAboutServers);
-    return {
-      isWhole: isCurrent && facts.isComplete,
-      ids: new Set(incidents.map(({ id }) => id)),
-      privateIds: snapshot.plans.runs
-        .filter(({ status, facts: { run } }) => status !== 'ok' && hasPrivateOutput(run.plan))
-        .map((run) => incidentIdOf(`run ${run.facts.id}`)),
-      present: incidents.filter(isSevere).map((incident) => ({
-        ...summarizeIncident(incident),
-        nodes: incident.broken.size + incident.blocked.size,
-        wasOverBefore: incident.symptoms[0].wasOverBefore === true,
-      })),
-    };
+    return observationOf(snapshot, incidents, isCurrent && facts.isComplete);
   }
 
   /** Rereads the viewer's rights, and switches between own and shared facts if the new rights require it. */

@@ -79,6 +79,7 @@ export const actionSchema = v.variant('name', [
     text,
     /** How long to snooze the incident, or 0. */
     forMs: v.pipe(wholeNumber, v.maxValue(7 * 24 * 3600 * 1000)),
+    nodeCount: v.exactOptional(wholeNumber),
   }),
   v.strictObject({ name: v.literal('take-back-note'), incident: segment }),
   v.strictObject({

@@ -77,7 +77,10 @@ const unprovenStatus = (site: RerunSite, cause: Cause, nowMs: number): RerunStat
   if (runState === 'succeeded') return undefined;
   const [name = ''] = cause.producers;
   if (runState === 'failed')
-    return status('producer_failed', `wait_for_success: waiting for a successful Puppet run on ${name}`);
+    return {
+      ...status('producer_failed', `wait_for_success: waiting for a successful Puppet run on ${name}`),
+      failedNodes: [name],
+    };
   const producer = site.nodes.get(name);
   const busyMs = producer === undefined ? 0 : busyUntilMs(producer);
   const isOverdue = busyMs <= nowMs && nowMs >= cause.atMs + site.settings.producerWaitMs;

@@ -18,7 +18,7 @@ interface InputReport {
   readonly producerCount: number;
 }
 
-export interface NodeReport extends Pick<RerunStatus, 'status' | 'code' | 'detail'> {
+export interface NodeReport extends Pick<RerunStatus, 'status' | 'code' | 'detail' | 'failedNodes'> {
   readonly node: string;
   /** Why it needs a rerun. */
   readonly reason?: string;
@@ -94,7 +94,8 @@ export const nodeReports = (
   };
   const nodes = selected ?? [...statuses.keys()];
   return nodes.toSorted().map((node) => {
-    const { status, code, detail, need, outdatedSinceMs } = statuses.get(node) ?? statusWithoutRecordedRun;
+    const { status, code, detail, need, outdatedSinceMs, failedNodes } =
+      statuses.get(node) ?? statusWithoutRecordedRun;
     const { state, pausedBy } = site.nodes.get(node) ?? {};
     // The reason for the rerun in progress, or else for the one that the node needs next.
     const reason = code === 'running' ? state?.rerun?.reason : need?.reason;
@@ -105,6 +106,7 @@ export const nodeReports = (
       code,
       detail,
       ...(reason !== undefined && { reason }),
+      ...(failedNodes !== undefined && { failedNodes }),
       ...(code === 'running' && state?.rerun && { run: state.rerun.id }),
       ...(outdatedSinceMs !== undefined && { outdatedSinceMs }),
       // A node that fails regardless of its inputs is no matter for reruns.

@@ -16,6 +16,8 @@ export interface NeededRerun {
 export interface RerunStatus extends CodedStatus {
   readonly detail: string;
   readonly need?: NeededRerun;
+  /** The first few other nodes whose failed Puppet runs hold this one. */
+  readonly failedNodes?: readonly string[];
   /** The time of the oldest change that the node is known to lack. */
   readonly outdatedSinceMs?: number;
   /** The status can change at this time, even if the store does not. */

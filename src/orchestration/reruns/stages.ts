@@ -251,6 +251,9 @@ export class Stages {
       return status('bad_change', `stopped, because ${names} went offline while applying the change${by}`);
     const what = failed.length < sorted.length ? 'failed or was cut off' : 'failed';
     const error = failureText(this.#site, failed[0].state);
-    return status('bad_change', `stopped, because Puppet ${what} on ${names} after the change${by}${error}`);
+    return {
+      ...status('bad_change', `stopped, because Puppet ${what} on ${names} after the change${by}${error}`),
+      failedNodes: failed.slice(0, 3).map(({ node }) => node.name),
+    };
   }
 }

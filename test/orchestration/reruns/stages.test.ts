@@ -139,6 +139,7 @@ describe('a change that breaks its consumers', () => {
     site.changeLeader();
     site.pass(600);
     expect([[...site.down], site.report('lb2')?.code]).toEqual([['lb1'], 'bad_change']);
+    expect(site.report('lb2')?.failedNodes).toEqual(['lb1']);
   });
 
   test('is not carried to the second by a change that does not make the first try its restart again', () => {

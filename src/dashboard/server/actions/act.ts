@@ -9,11 +9,12 @@ import {
   UnseenWarningsError,
 } from '../../../orchestration/operations/index.ts';
 import type { OperationContext, StoreClient } from '../../../orchestration/operations/index.ts';
-import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { parsePrincipal } from '../../../protocol/scopes/index.ts';
 import { visible, type ActionOutcome, type ActionRequest } from '../../models/index.ts';
-import { clusterNameKey, clusterNameLengthMax, noteKey } from '../history/records.ts';
+import { clusterNameKey, clusterNameLengthMax } from '../history/records.ts';
+import { removeNote, writeNote } from '../incidents/note-writes.ts';
 import type { PlansSnapshot } from '../views/plans-snapshot.ts';
+import type { Snapshot } from '../views/snapshot.ts';
 import {
   answerAction,
   cancelAction,
@@ -30,6 +31,8 @@ export interface ActingViewer {
   readonly client: StoreClient & Pick<Client, 'drainServer' | 'revoke' | 'restore' | 'resolve' | 'delete'>;
   /** As `realm:name`. */
   readonly principal: string;
+  /** What the viewer sees. */
+  readonly snapshot: Snapshot;
   /** Cluster time. */
   nowMs(): number;
 }
@@ -117,20 +120,10 @@ const perform = async (
     case 'unpause-reruns':
     case 'resume-reruns':
       return pauseAction(context, request);
-    case 'note': {
-      const { incident, isOnIt, text, forMs } = request;
-      const value = {
-        isOnIt,
-        text: text.trim().slice(0, noteLengthMax),
-        ...(forMs > 0 && { snoozedUntilMs: Math.round(actor.nowMs()) + forMs }),
-      };
-      const key = noteKey(incident, principalDisplayName(actor.principal));
-      await client.resolve(key, { json: value }, { supersede: true, timeoutMs });
-      return forMs > 0 ? 'The incident is snoozed for all viewers.' : 'Your note is visible to all viewers.';
-    }
+    case 'note':
+      return writeNote(actor, request);
     case 'take-back-note':
-      await client.delete(noteKey(request.incident, principalDisplayName(actor.principal)), { timeoutMs });
-      return 'Your note was removed.';
+      return removeNote(actor, request.incident);
     case 'name-cluster': {
       const name = request.text.trim();
       if (name === '' || name.length > clusterNameLengthMax || name.includes('\n'))

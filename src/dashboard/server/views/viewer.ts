@@ -15,7 +15,7 @@ import { decodedName, overlaps, parsePattern, type KeyVerb } from '../../../prot
 import type { Area, ViewOf } from '../../models/index.ts';
 import type { Rights } from '../actions/rights.ts';
 import { openApprovals } from './approvals.ts';
-import { isSnoozed } from './incidents.ts';
+import { attentionCount } from './incidents.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** Whether the viewer may use the verb on at least one key that matches the pattern. */
@@ -87,7 +87,7 @@ export const viewerView = (snapshot: Snapshot, principal: string, rights: Rights
     areas: inOrderOfUse(areas, snapshot),
     plans: rights.plans ?? [],
     startable: (rights.plans ?? []).filter((plan) => rights.mayStart?.(plan)),
-    incidents: snapshot.incidents.filter((incident) => !isSnoozed(snapshot, incident)).length,
+    incidents: attentionCount(snapshot),
     approvals: openApprovals(snapshot).filter(({ mayApprove }) => mayApprove).length,
   };
 };
