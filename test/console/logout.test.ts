@@ -14,15 +14,17 @@ beforeAll(async () => {
 afterAll(() => rig.close());
 
 const incident = '0123456789ab';
-const note = (text: string) => ({ name: 'note', incident, text, isOnIt: false, forMs: 0 }) as const;
-const storedNote = async (): Promise<string> =>
-  new TextDecoder().decode((await rig.admin.get(noteKey(incident, 'dora')))?.value);
+const key = noteKey(incident, 'dora');
+const removeNote = async (tab: ReturnType<Visitor['tab']>): Promise<unknown> => {
+  await rig.admin.resolve(key, { json: { isOnIt: true, text: '' } }, { supersede: true });
+  return tab.act({ name: 'take-back-note', incident });
+};
 
 const workingTab = async (visitor: Visitor) => {
   const tab = visitor.tab();
   const viewer = await tab.follow({ kind: 'viewer' });
   await expect.poll(viewer).toBeDefined();
-  expect(await tab.act(note('before'))).toMatchObject({ kind: 'done' });
+  expect(await removeNote(tab)).toMatchObject({ kind: 'done' });
   return tab;
 };
 const useLink = async (visitor: Visitor, link: string): Promise<Response> =>
@@ -33,7 +35,7 @@ test("a logout closes the session's tabs, and no others", async () => {
   const [tab, otherTab] = [await workingTab(laptop), await workingTab(phone)];
   await laptop.submit('/logout', {});
   await expect.poll(() => tab.isClosed).toBe(true);
-  expect(await otherTab.act(note('after'))).toMatchObject({ kind: 'done' });
+  expect(await removeNote(otherTab)).toMatchObject({ kind: 'done' });
 });
 
 test('a tab cannot act after a logout at another console', async () => {
@@ -41,11 +43,11 @@ test('a tab cannot act after a logout at another console', async () => {
   const tab = await workingTab(visitor);
   const other = await rig.startConsole();
   expect((await visitor.submit(`${other.url}/logout`, {})).status).toBe(200);
-  expect(await tab.act(note('after'))).toMatchObject({
+  expect(await removeNote(tab)).toMatchObject({
     kind: 'failed',
     reason: expect.stringMatching(/^Nothing was done, because .* your session has ended/),
   });
-  expect(await storedNote()).toContain('before');
+  expect(await rig.admin.get(key)).toBeDefined();
 });
 
 test('a second login ends the session that it replaces', async () => {
