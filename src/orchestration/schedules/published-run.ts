@@ -5,11 +5,20 @@
  * result with `wanted` asks the caller to fetch more data for selectors, such as groups or classes, into `inventory.further` and try again.
  */
 import { escapeForTerminal } from '../../lib/text/index.ts';
-import { nodesWithoutCluster, readPlanHeader, selectGroup } from '../plans/language/index.ts';
+import {
+  nodesWithoutCluster,
+  readPlanHeader,
+  selectGroup,
+  selectorUses,
+  sensitiveParameters,
+  storedSources,
+  type DeclaredParameter,
+} from '../plans/language/index.ts';
 import { nodeRecordsByName, withSignature, type Parameters, type Publication } from '../plans/model/index.ts';
 import { resumedRun, type FinishedRun } from '../plans/engine/index.ts';
 import { withEnforcedApprovals } from '../plans/analysis/index.ts';
 import { compileStored } from './stored-plan.ts';
+import { problemsForRequester } from './target-problems.ts';
 import { refused, type BuiltRun, type Inventory, type MissingFacts, type Refused } from './types.ts';
 
 interface PublishedVersion {
@@ -77,32 +86,27 @@ export const parameterProblems = (
   ];
 };
 
-/** The start of a problem's text, such as `deploy.yaml:12`. */
-const fileAndLine = /^[^:]*(?::\d+)?/;
-
 /**
- * Redacts problems for a requester who may not see the inventory, because the compiler's advice lists nodes, facts, classes and groups.
- * The `nodeIndependent` problems reveal none of these, and stay as they are.
+ * The values that a run records, for its approvers and the history. The requester's come first, because summaries show only the first few,
+ * and then the fixed ones and the defaults. Each group has the plan's order, in which the most important come first.
  */
-const redactProblems = (
-  problems: readonly string[],
-  nodeIndependent: readonly string[],
-): readonly string[] => {
-  const redacted = problems.map((problem) => {
-    if (nodeIndependent.includes(problem)) return problem;
-    const location = fileAndLine.exec(problem)?.[0] ?? '';
-    return `${location}: the targets do not fit the nodes that this plan may use: check their names, or ask its publisher`;
-  });
-  return [...new Set(redacted)];
-};
-
-/** Requests sort their parameters by name. Readers expect the plan's order, in which the most important come first. */
-const inDeclaredOrder = ({ plan, files }: Publication, parameters: Parameters): Parameters => {
-  const { file = plan, text = '' } = files[plan] ?? {};
-  const header = readPlanHeader({ file, content: new TextEncoder().encode(text) });
-  const names = header.parameters.map(({ name }) => name);
+const recordedParameters = (publication: Publication, requested: Parameters): Parameters => {
+  const { read } = storedSources(publication, planKindInMessages);
+  const file = read(publication.plan);
+  // Only a plan that was published before 0.6 can have any.
+  const sensitive = sensitiveParameters(read, publication.plan);
+  const declared = (file === undefined ? [] : readPlanHeader(file).parameters).filter(
+    ({ name }) => !sensitive.has(name),
+  );
+  const given = new Map(Object.entries({ ...requested, ...publication.fixed }));
+  const isRequested = ({ name }: DeclaredParameter): number => Number(Object.hasOwn(requested, name));
   return Object.fromEntries(
-    Object.entries(parameters).toSorted(([one], [other]) => names.indexOf(one) - names.indexOf(other)),
+    declared
+      .toSorted((one, other) => isRequested(other) - isRequested(one))
+      .flatMap(({ name, default: byDefault }) => {
+        const value = given.has(name) ? given.get(name) : byDefault;
+        return value === undefined ? [] : [[name, value]];
+      }),
   );
 };
 
@@ -123,16 +127,19 @@ export const newPublishedRun = (
   });
   if ('wanted' in compiled) return compiled;
   if ('problems' in compiled) {
-    const { problems } = compiled;
-    const shown = seesInventory
-      ? problems
-      : redactProblems(problems, parameterProblems(publication, requestParameters));
+    const shown = problemsForRequester(compiled.problems, {
+      nodeIndependent: parameterProblems(publication, requestParameters),
+      uses: selectorUses(storedSources(publication, planKindInMessages).read, publication.plan),
+      parameters: requestParameters,
+      inventory: { ...inventory, nodes: allowed.nodes },
+      seesInventory,
+    });
     return refused(compiled.reason ?? 'invalid_plan', ...shown);
   }
   const origin = {
     version,
     ...(commit !== undefined && { commit }),
-    parameters: inDeclaredOrder(publication, requestParameters),
+    parameters: recordedParameters(publication, requestParameters),
   };
   // This makes each step require the approval above it, so that not even a resumed run can bypass one.
   const planWithApprovals = withEnforcedApprovals(compiled.plan);

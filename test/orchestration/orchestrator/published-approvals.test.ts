@@ -49,7 +49,7 @@ test('requesters who are approvers too cannot approve their own run, nor one tha
     startedBy: 'agents:dev',
     steps: [{}, {}, { work: 'run deploy live', targets: ['web1'] }],
   });
-  expect(preview?.terms[0]).toBe('it is version 1, requested with {"stage":"live"}');
+  expect(preview?.terms[0]).toBe('it is version 1, with the parameters {"stage":"live"}');
   await cluster.act(answerStep(cluster.as('bob'), first, { refusal: 'not today' }));
   await plans.until(
     'the run has failed',

@@ -202,9 +202,9 @@ describe('a requester', () => {
     const told = (nodes: string, by?: string) =>
       start({ parameters: { version: '7', nodes } }, by).catch((error: unknown) => String(error));
     const hidden = await told('db1');
-    expect(hidden).toMatch(/install\.yaml:4: the targets do not fit/);
+    expect(hidden).toMatch(/install\.yaml:4: parameter nodes: db1 does not fit/);
     for (const nodes of ['db2', 'group=secret', 'group=secrets', 'role=db'])
-      expect(await told(nodes)).toBe(hidden);
+      expect(await told(nodes)).toBe(hidden.replace('db1', nodes));
     expect(await told('group=secret', 'admin')).toContain('did you mean secrets?');
     expect(cluster.runs).toEqual([]);
   });

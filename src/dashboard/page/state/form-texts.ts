@@ -130,7 +130,11 @@ export const errorsOf = (parameters: readonly FormParameter[], problems: readonl
     const [, name, message = ''] = /^parameter "?(\w+)"?:? (.*)$/s.exec(problem) ?? [];
     const parameter = parameters.find((one) => one.name === name);
     if (parameter === undefined) others.push(problem);
-    else fields.set(parameter.name, fieldErrorText(parameter, message));
+    else {
+      // A list of nodes can have several typing errors.
+      const texts = [fields.get(parameter.name), fieldErrorText(parameter, message)];
+      fields.set(parameter.name, texts.filter((text) => text !== undefined).join('; '));
+    }
   }
   return { fields, others };
 };

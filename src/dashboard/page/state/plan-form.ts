@@ -119,11 +119,18 @@ export const carriedOver = (
   return { inputs, dropped: filled.map(({ name }) => name).filter((name) => !inputs.has(name)) };
 };
 
-/** Fills the form with an earlier run's values. */
+/** Fills the form with an earlier run's values, except those that a new run gets anyway: a default, or one of the plan's `fixed` values. */
 export const inputsOf = (
   parameters: readonly FormParameter[],
-  earlier: readonly RunParameter[],
+  recorded: readonly RunParameter[],
+  fixed: Readonly<Record<string, unknown>> = {},
 ): FormContent => {
+  const presets = new Map(Object.entries(fixed));
+  for (const parameter of parameters)
+    if ('default' in parameter) presets.set(parameter.name, parameter.default);
+  const earlier = recorded.filter(
+    ({ name, text }) => !presets.has(name) || valueText(presets.get(name)) !== text,
+  );
   const inputs = new Map<string, string>();
   for (const { name, text } of earlier) {
     const parameter = parameters.find((candidate) => candidate.name === name);

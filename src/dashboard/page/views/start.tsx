@@ -178,7 +178,7 @@ function StartForm({
   const [{ inputs, dropped }, setContent] = useState(() => {
     const draft = drafts.get(formId);
     return draft === undefined
-      ? inputsOf(parameters, earlier)
+      ? inputsOf(parameters, earlier, fixed)
       : carriedOver(draft.parameters, draft.inputs, parameters);
   });
   // The idempotency key lasts until a value changes, so that a retry after a lost response starts no second run.
@@ -193,7 +193,11 @@ function StartForm({
   // Focus the first required field initially, and the first invalid one after each submission.
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.querySelector<HTMLElement>('[required]')?.focus(), []);
-  useEffect(() => form.current?.querySelector<HTMLElement>('[aria-invalid=true]')?.focus(), [errors, isBusy]);
+  useEffect(() => {
+    // The Enter key submits a long form from its top, where other errors are out of sight.
+    form.current?.querySelector('.unseen')?.scrollIntoView({ block: 'center' });
+    form.current?.querySelector<HTMLElement>('[aria-invalid=true]')?.focus();
+  }, [errors, isBusy]);
 
   const showErrors = (found: FormErrors): void => {
     setErrors(found);
@@ -231,17 +235,25 @@ function StartForm({
     location.hash = addressOf({ kind: 'plan-run', plan, run });
   };
   const send = async (action: string): Promise<void> => {
+    const isRetry = unansweredId === submissionId;
     const answer = await postForm(published, {
       action,
       parameters: parametersOf(parameters, inputs),
       id: submissionId,
-      isRetry: unansweredId === submissionId,
+      isRetry,
       seenPreview: preview,
     });
     if (!answer.ok) {
       if (answer.reason === 'plan_replaced') return showNewVersion();
-      if (answer.status === 0 || answer.status >= 500) setUnansweredId(submissionId);
-      return showErrors(errorsOf(parameters, answer.problems));
+      const isUnanswered = answer.status === 0 || answer.status >= 500;
+      if (isUnanswered) setUnansweredId(submissionId);
+      const found = errorsOf(parameters, answer.problems);
+      const hasStartedNothing = action !== 'preview' && !isUnanswered && !isRetry;
+      return showErrors(
+        hasStartedNothing && found.others.length > 0
+          ? { ...found, others: ['Nothing was started.', ...found.others] }
+          : found,
+      );
     }
     const { value } = answer;
     showErrors(noErrors);
@@ -249,7 +261,9 @@ function StartForm({
     setPreview(value);
     if (action !== 'preview' && hasOtherTargets(preview, value))
       showErrors(
-        errorOf('The targets have changed since the preview. Check the new preview, and start again.'),
+        errorOf(
+          'The targets have changed since the preview, so nothing was started. Check the new preview below, and start again.',
+        ),
       );
   };
   const submit = (event: SubmitEvent): void => {
@@ -284,6 +298,7 @@ function StartForm({
               change={(text) => change(parameter.name, text)}
             />
           ))}
+          {errors.others.length > 0 && <Problems problems={errors.others} />}
           {mayStart && (
             <p class="ways">
               {/* The Enter key presses the first button, so the harmless Preview comes first. */}
@@ -296,7 +311,6 @@ function StartForm({
           )}
         </fieldset>
         {!mayStart && <p>You do not have permission to start this plan.</p>}
-        {errors.others.length > 0 && <Problems problems={errors.others} />}
       </form>
       <div role="status">{preview !== undefined && <Steps preview={preview} />}</div>
     </>

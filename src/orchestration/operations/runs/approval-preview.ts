@@ -83,7 +83,7 @@ const termsOfStep = (step: Step): readonly string[] => {
 
 const publicationText = ({ version, commit, parameters }: NonNullable<PlanRun['publication']>): string => {
   const commitText = commit === undefined ? '' : ` (commit ${commit})`;
-  return `it is version ${version}${commitText}, requested with ${jsonText(parameters)}`;
+  return `it is version ${version}${commitText}, with the parameters ${jsonText(parameters)}`;
 };
 
 const termsOfRun = ({ plan, noop, skip, resumes, untilMs, publication }: PlanRun): readonly string[] => {

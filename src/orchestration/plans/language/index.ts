@@ -20,8 +20,9 @@ export { PlanReader, type PlanFile, type PlanSources, type ReaderHooks } from '.
 export { anyOf, languages, programMatcher, shells, unmistakableWrappers, wrappers } from './programs.ts';
 export { readPlanHeader, type DeclaredParameter } from './publish-settings.ts';
 export { producersMax, selectProducers } from './rerun-wait.ts';
-export { selectorParameters } from './selector-parameters.ts';
+export { selectorParameters, selectorUses, sensitiveParameters } from './parameter-uses.ts';
 export { wildcardMatcher } from './selector-terms.ts';
 export type { StepDraft } from './step.ts';
 export { defaultsGained, filesAsWritten, withDefaults } from './stored-defaults.ts';
+export { parseItems } from './selection.ts';
 export { noScripts, storedSources, type PlanHolder } from './stored-sources.ts';

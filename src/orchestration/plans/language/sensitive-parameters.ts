@@ -21,7 +21,7 @@ export interface SecretSources {
 
 const storedPlanAdvice = 'have the task read a file on the node, or get the value of a future';
 
-const isSensitiveType = (type: unknown): boolean =>
+export const isSensitiveType = (type: unknown): boolean =>
   typeof type === 'string' && /\bSensitive\b/.test(type.replaceAll(/'[^']*'|"[^"]*"|\/[^/]*\//g, ''));
 
 /** The plan's parameters that have a secret. `inherited` are those that get one from an outer plan, if there is one. */

@@ -279,7 +279,7 @@ export interface StepResult {
 interface RunPublication {
   readonly version: number;
   readonly commit?: string;
-  /** The requester's values. */
+  /** The requester's values, and then the fixed ones and the defaults. Runs from before 0.6 have only the requester's. */
   readonly parameters: Parameters;
 }
 

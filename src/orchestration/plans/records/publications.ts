@@ -36,7 +36,7 @@ import { storedPlanFields } from './stored-plans.ts';
 
 const parameters = dictionary(jsonData);
 
-/** Stored in a run: the publication's version and commit, and the requester's parameters. */
+/** Stored in a run: the publication's version and commit, and the run's parameters. */
 export const runPublication = strictObject({ version: integerFromOne, commit: optional(text), parameters });
 
 export const publicationSchema = strictObject({
