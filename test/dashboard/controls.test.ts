@@ -79,7 +79,7 @@ test('the dialog shows all nodes, the parameters and the effect of failures, and
   expect(approve?.review).toMatchObject({
     requester: 'ann',
     needs: expect.stringContaining('approved by bob'),
-    terms: expect.arrayContaining(['sso:ann started run r1']),
+    terms: expect.arrayContaining(['ann started run r1']),
     steps: [
       { name: 'gate' },
       { work: 'run deploy 2.4', targets, ifFails: 'undo runs; the plan fails' },

@@ -12,6 +12,8 @@ export interface OwnPolicies extends PolicyDocument {
   readonly planRules?: readonly RuleDocument[];
   /** For people: readable patterns in which not every sensitive value is readable. */
   readonly sensitiveWithheld?: readonly string[];
+  /** The names of the principal's policies, which approval rules call roles. Only sent to the principal itself, and not before 0.6. */
+  readonly roles?: readonly string[];
 }
 
 /**

@@ -390,6 +390,7 @@ test('every agent receives its own permissions, and none of other agents', async
   const answer = await agent.answer(agent.request({ kind: 'rights' }));
   if (answer.kind !== 'access') throw new Error(`it was answered with ${answer.kind}`);
   expect(JSON.parse(Buffer.from(answer.access.document).toString())).toEqual({
+    roles: ['agent'],
     realms: { puppet: {} },
     policies: {
       own: [

@@ -5,9 +5,9 @@
  * question record that lists the approvals so far, and each person writes an answer key of their own.
  */
 import { runPreview } from '../../../orchestration/operations/index.ts';
-import { stepsByName, approvalRuleOf } from '../../../orchestration/plans/model/index.ts';
+import { stepsByName, approvalRuleOf, eligibleText } from '../../../orchestration/plans/model/index.ts';
 import { approvalKey, answerKey } from '../../../protocol/keys/index.ts';
-import { personOf } from '../../../orchestration/plans/engine/index.ts';
+import { isAskedBy, personOf } from '../../../orchestration/plans/engine/index.ts';
 import type { Action, PendingApproval } from '../../models/index.ts';
 import type { RunState } from '../views/plans-snapshot.ts';
 import type { Rights } from './rights.ts';
@@ -26,7 +26,7 @@ const mayNotAnswer = { mayApprove: false, mayRefuse: false };
 export const approverStatus = (
   { facts, requester }: RunState,
   step: string,
-  { may, principal }: Rights,
+  { may, principal, roles }: Rights,
 ): ApproverStatus => {
   const { plan, id, run } = facts;
   const approvalStep = stepsByName(run.plan).get(step);
@@ -42,6 +42,9 @@ export const approverStatus = (
   const isViewer = (other: string): boolean => personOf(other) === personOf(principal);
   if (!rule.requesterMayAnswer && [requester, ...(run.requesters ?? [])].some(isViewer))
     return { ...mayNotAnswer, ineligible: 'You requested this run, so another person must answer.' };
+  // If the viewer's roles are unknown, only the servers can tell.
+  if (!isAskedBy(rule, principal, roles ?? rule.roles))
+    return { ...mayNotAnswer, ineligible: `Only ${eligibleText(rule)} may answer.` };
   if (questionRecord.approvedBy.some(isViewer))
     return { mayApprove: false, mayRefuse: true, ineligible: 'You have approved this.' };
   return { mayApprove: true, mayRefuse: true, questionId: questionRecord.id };
@@ -70,7 +73,7 @@ export const approvalOffers = (
       },
       label: 'Approve',
       question: prompt,
-      review: { ...approval, terms: [`${state.requester} started run ${run}`, ...terms], steps },
+      review: { ...approval, terms: [`${approval.requester} started run ${run}`, ...terms], steps },
       command: formatCommand('plan', 'approve', run, step),
       isFinal: true,
     });

@@ -5,8 +5,8 @@ import {
   ownScope,
   parsePrincipal,
   type KeyVerb,
+  type OwnPolicies,
   type Pattern,
-  type PolicyDocument,
   type Scope,
   type Verb,
 } from '../../../protocol/scopes/index.ts';
@@ -16,6 +16,8 @@ export interface Rights {
   readonly name: string;
   /** The viewer as `realm:name`. */
   readonly principal?: string;
+  /** The roles that approval rules can name. Absent if the servers are too old to report them. */
+  readonly roles?: readonly string[] | undefined;
   /** `on` is the key. It is omitted for verbs that concern the whole cluster, such as `cluster.status`. */
   readonly may: (verb: Verb, on?: string) => boolean;
   /** Whether the viewer may read every key, and the status of the servers. */
@@ -70,19 +72,21 @@ export class RightsReader {
     const revoked = isAllowed(scope, 'acl.get') ? revokedIn(await this.#client.access({ timeoutMs })) : [];
     const fingerprint = JSON.stringify([principal, Buffer.from(document).toString(), revoked]);
     if (fingerprint !== this.#fingerprint) {
-      this.#rights = rightsOf(principal, scope, revoked);
+      this.#rights = { ...rightsOf(principal, scope, revoked), roles: policiesIn(document)?.roles };
       this.#fingerprint = fingerprint;
     }
     return this.#rights;
   }
 }
 
+const policiesIn = (document: Uint8Array): OwnPolicies | undefined =>
+  document.length === 0 ? undefined : (JSON.parse(new TextDecoder().decode(document)) as OwnPolicies);
+
 /** `document`: the answer to `Client.rights`. Undefined if it has no policies, or the principal is not known yet. */
 export const scopeIn = (document: Uint8Array, principal: string): Scope | undefined => {
   const parsed = parsePrincipal(principal);
-  if (parsed === undefined || document.length === 0) return undefined;
-  const policies = JSON.parse(new TextDecoder().decode(document)) as PolicyDocument;
-  return ownScope(policies, parsed);
+  const policies = policiesIn(document);
+  return parsed && policies && ownScope(policies, parsed);
 };
 
 const revokedIn = ({ revocations }: AccessState): readonly string[] =>

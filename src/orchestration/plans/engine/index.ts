@@ -88,7 +88,7 @@ export {
 export { readRunFacts, RunRecords } from './run-records.ts';
 export { runStateAt, runStateOf } from './run-state.ts';
 export type { RunState } from './step-state.ts';
-export { personOf, tallyText, withNextAnswer, type EligibilityContext } from './tally.ts';
+export { isAskedBy, personOf, tallyText, withNextAnswer, type EligibilityContext } from './tally.ts';
 export { attemptOrderKey } from './target-state.ts';
 export { withoutUnusedOutput } from './trimmed-results.ts';
 export type { TurnMove, TurnStart } from './turns.ts';

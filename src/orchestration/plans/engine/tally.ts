@@ -44,6 +44,12 @@ export interface EligibilityContext {
 const ignoredAnswersMax = 20;
 const reasonLengthMax = 500;
 
+/** Whether the rule names the principal or one of its roles. A rule that names nobody asks everyone. */
+export const isAskedBy = (rule: ApprovalRule, principal: string, roles: readonly string[]): boolean =>
+  rule.users.length + rule.roles.length === 0 ||
+  rule.users.map(canonicalPrincipal).includes(canonicalPrincipal(principal)) ||
+  roles.some((role) => rule.roles.includes(role));
+
 /** Why the person's answer does not count. */
 const ineligibilityOf = (
   author: Author,
@@ -53,11 +59,7 @@ const ineligibilityOf = (
   const requester = requesters.find((principal) => personOf(principal) === personOf(by));
   if (requester !== undefined && !rule.requesterMayAnswer)
     return `${requester} requested this run, and the requester may not answer`;
-  const mayAnyoneAnswer = rule.users.length + rule.roles.length === 0;
-  const isListed = rule.users.map(canonicalPrincipal).includes(canonicalPrincipal(by));
-  if (mayAnyoneAnswer || isListed || rolesOf(author).some((role) => rule.roles.includes(role)))
-    return undefined;
-  return `only ${eligibleText(rule)} may answer`;
+  return isAskedBy(rule, by, rolesOf(author)) ? undefined : `only ${eligibleText(rule)} may answer`;
 };
 
 /**

@@ -5,8 +5,8 @@ import type { Principal, Scope } from '../../../protocol/scopes/index.ts';
 import type { AccessInForce } from './access.ts';
 
 /** The principal's permissions as a policy document. It reuses the `access` answer, whose revision and revocations stay empty. */
-export const rightsAnswer = (principal: Principal, scope: Scope): AnswerBody => {
-  const document = Buffer.from(canonicalJson(ownPolicies(principal, scope)));
+export const rightsAnswer = (principal: Principal, scope: Scope, roles?: readonly string[]): AnswerBody => {
+  const document = Buffer.from(canonicalJson({ ...ownPolicies(principal, scope), ...(roles && { roles }) }));
   return { kind: 'access', access: { revision: 0, document, revocations: [] } };
 };
 

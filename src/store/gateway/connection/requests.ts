@@ -373,7 +373,7 @@ export class Requests {
     if (this.#scope === undefined) throw new Error(notIdentifiedMessage);
     const body =
       requestBody.kind === 'rights' || requestBody.name === principal.name
-        ? rightsAnswer(principal, this.#scope)
+        ? rightsAnswer(principal, this.#scope, this.#gateway.access.policies.policyNamesOf(principal))
         : rightsOfAnswer(this.#gateway.access, principal.realm, requestBody);
     this.#outbox.add({ kind: 'own_answer', request: id, body });
     return undefined;
