@@ -10,6 +10,7 @@ export interface ScheduleRow {
   /** The calendar or the only time, and the next start. */
   readonly detail: string;
   readonly by: string;
+  readonly paused?: { readonly by: string; readonly atMs: number };
   readonly last?: { readonly plan: string; readonly run: string; readonly status: string };
   /** Why the latest start was skipped. */
   readonly leftOut?: string;

@@ -13,6 +13,8 @@ export interface KnownSchedule {
   readonly principal: string;
   readonly schedule: Schedule;
   readonly state: ScheduleState;
+  /** Who has written the paused state. Absent unless the schedule is paused. */
+  readonly pausedBy?: string;
   /** Absent if nobody has written its state. */
   readonly stateRevision?: number;
 }
@@ -33,6 +35,7 @@ export const readKnownSchedule = (
       principal: future.producer,
       schedule: schedule.value,
       state: state?.value ?? { sinceMs: future.changedAtMs, isPaused: false },
+      ...(stateFuture !== undefined && state?.value.isPaused === true && { pausedBy: stateFuture.producer }),
       ...(stateFuture !== undefined && { stateRevision: stateFuture.revision }),
     },
   };

@@ -8,7 +8,7 @@ import { Empty, Heading, WhenLoaded } from '../parts/notices.tsx';
 import { PlanTabs } from '../parts/plan-tabs.tsx';
 import { Actions, CopyableCommand } from '../parts/action-dialog.tsx';
 import { Status } from '../parts/signs.tsx';
-import { PageLink } from '../parts/texts.tsx';
+import { Ago, PageLink } from '../parts/texts.tsx';
 import { initialRowRange } from '../state/row-heights.ts';
 
 const drawSchedule = ({
@@ -18,6 +18,7 @@ const drawSchedule = ({
   status,
   detail,
   by,
+  paused,
   last,
   leftOut,
   actions,
@@ -33,6 +34,11 @@ const drawSchedule = ({
       <p>
         Starts <bdi>{plan}</bdi> for <bdi>{by}</bdi>: <bdi>{detail}</bdi>
       </p>
+      {paused !== undefined && (
+        <p>
+          Paused by <bdi>{paused.by}</bdi>, <Ago atMs={paused.atMs} />
+        </p>
+      )}
       {last !== undefined && (
         <p>
           Last run:{' '}

@@ -137,14 +137,14 @@ export const storeSchedule = async (
   // Read by itself, because the old definition may be unreadable.
   const previous = oldDefinition && readScheduleState(oldState?.value ?? noBytes);
   const isPaused = previous?.ok === true && previous.value.isPaused;
-  const state = { sinceMs: nowMs, isPaused, ...(run !== undefined && { run }) };
-  await client.batch(
-    [
-      ...definitionWrites(key, writeSchedule(schedule), oldDefinition),
-      writeIfUnchanged(stateKey, writeScheduleState(state), oldState?.revision),
-    ],
-    { timeoutMs },
-  );
+  const state = { sinceMs: nowMs, isPaused: false, ...(run !== undefined && { run }) };
+  // A paused state is left as it is, because its writer shows who has paused the schedule. Resuming sets `sinceMs`.
+  const stateWrites = isPaused
+    ? []
+    : [writeIfUnchanged(stateKey, writeScheduleState(state), oldState?.revision)];
+  await client.batch([...definitionWrites(key, writeSchedule(schedule), oldDefinition), ...stateWrites], {
+    timeoutMs,
+  });
 };
 
 export const removeSchedule = async (
