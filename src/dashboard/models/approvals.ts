@@ -3,7 +3,7 @@
 /** The status of such a step, and of its run. */
 export const awaitingApproval = 'waiting for approval';
 
-/** A requester's value: a string as it is, and anything else as JSON. */
+/** A parameter's value: a string as it is, and anything else as JSON. */
 export interface RunParameter {
   readonly name: string;
   readonly text: string;
@@ -23,8 +23,10 @@ export interface PendingApproval {
   /** The rule, and who has approved so far. Absent for a step without a rule. */
   readonly needs?: string;
   readonly isNoop: boolean;
+  /** The run that this one resumes. */
+  readonly resumes?: string;
   readonly parameters: readonly RunParameter[];
-  /** All nodes of the run, as a count and as ranges. */
+  /** The nodes on which the run has work, as a count and as ranges. */
   readonly nodes: { readonly total: number; readonly text: string };
   /** The work that waits for this approval. */
   readonly next: string;

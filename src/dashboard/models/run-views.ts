@@ -15,7 +15,7 @@ export interface PlanRunRow {
   readonly tone: StatusTone;
   readonly status: string;
   readonly detail: string;
-  /** The start of the requester's values, on one line. */
+  /** The start of the run's parameters, on one line. */
   readonly parameters: string;
   readonly isNoop: boolean;
   readonly startedAtMs: number;
@@ -166,6 +166,10 @@ export interface PlanRunView {
   readonly mayRunAgain: boolean;
   /** The run that this one resumes. */
   readonly resumes?: string;
+  /** The latest run that resumes this one. */
+  readonly resumedAs?: string;
+  /** Why the run cannot be resumed, although it has work left. */
+  readonly whyNotResumable?: string;
   /** The run that this one is queued behind. */
   readonly waitsForRun?: string;
   /** Absent if the viewer may not read that run. */

@@ -77,7 +77,7 @@ export interface OperationContext {
   readonly now: () => number;
   /** Must reach the user. A front end that answers requests collects the notices with `RequestWarnings`. */
   readonly notify: (notice: Notice) => void;
-  /** Called after all warnings about a run, just before it is written or requested. If it throws, nothing starts. */
+  /** Called after all warnings, just before a run is written or requested, or a node is forgotten. If it throws, nothing is done. */
   readonly beforeStart?: () => void;
   /** This process exits once the run has started, so work that exchanges files or input with it is refused. */
   readonly isDetached?: boolean;

@@ -35,7 +35,14 @@ export { fileProblem } from '../transfer/index.ts';
 export { ifAllowed, inParallel, listAll, readFutureStates, unlessAborted } from './reads.ts';
 export { listTurns, releaseTurn, turnEntries } from './turns.ts';
 export type { TurnEntry } from './turns.ts';
-export { forgetNodes, NodeHasValuesError, selectToForget, type ValuesChoice } from './nodes/forget.ts';
+export {
+  forgetNodes,
+  forgottenTurnWarning,
+  NodeHasValuesError,
+  selectToForget,
+  turnsHeldBy,
+  type ValuesChoice,
+} from './nodes/forget.ts';
 export { checkGroupName, deleteGroup, setGroup, showGroup } from './nodes/groups.ts';
 export { nodeNamesText } from '../plans/model/index.ts';
 export { readInventory } from './nodes/inventory.ts';
@@ -86,7 +93,12 @@ export type { OrderOutput, OutputChunk, OutputRequest, RunOutput } from './runs/
 export { rerunNodes } from './runs/rerun.ts';
 export type { LastWork } from './runs/rerun.ts';
 export { awaitRecord } from './runs/cancellation-record.ts';
-export { remainingStepLine, remainingWork, type RemainingStep } from './runs/remaining-steps.ts';
+export {
+  remainingStepLine,
+  remainingSteps,
+  remainingWork,
+  type RemainingStep,
+} from './runs/remaining-steps.ts';
 export { canRepeat, resumeRun } from './runs/resume.ts';
 export type { ResumePreview } from './runs/resume.ts';
 export { startPlan, startWork } from './runs/start.ts';

@@ -4,10 +4,10 @@ import type { Notice, OperationContext } from './context.ts';
 /** A context that is not usable yet, because nobody would see its warnings. */
 export type SilentContext = Omit<OperationContext, 'notify' | 'beforeStart'>;
 
-/** Nothing was started, because the user has not seen all warnings. */
+/** Nothing was done, because the user has not seen all warnings. */
 export class UnseenWarningsError extends Error {
   constructor() {
-    super('nothing was started, because there is a warning');
+    super('nothing was done, because there is a warning');
     this.name = 'UnseenWarningsError';
   }
 }

@@ -93,7 +93,8 @@ export function ActionDialog({ action, close }: ActionDialogProps): JSX.Element 
   };
   const isHeld = progress.kind === 'done' && progress.isHeld === true;
   const isDone = progress.kind === 'done' && !isHeld;
-  const choices = isHeld ? action.choices : undefined;
+  // After a new warning, the viewer confirms the same action again.
+  const choices = isHeld && progress.warnings === undefined ? action.choices : undefined;
   const command = commandOf(action, text);
   const equivalentCommand = command !== undefined && (
     <div>

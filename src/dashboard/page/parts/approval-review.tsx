@@ -9,7 +9,7 @@ const summaryParametersMax = 4;
 const summaryStepsMax = 2;
 
 export const RequestSummary = ({
-  approval: { requester, triggeredBy, plan, isNoop, askedAtMs },
+  approval: { requester, triggeredBy, plan, isNoop, resumes, askedAtMs },
 }: {
   readonly approval: PendingApproval;
 }): JSX.Element => (
@@ -26,7 +26,8 @@ export const RequestSummary = ({
         ,
       </>
     )}{' '}
-    requests {isNoop && 'a dry run of '}
+    requests {resumes !== undefined && 'to resume '}
+    {isNoop && 'a dry run of '}
     <strong>
       <bdi>{plan}</bdi>
     </strong>
@@ -111,6 +112,7 @@ export function Review({
           {shownParameters.map(({ name, text }) => row(name, <code>{text}</code>))}
         </tbody>
         <tbody>
+          {review.resumes !== undefined && row('Resumes', review.resumes)}
           {summarySteps.map((step) => row(`Step ${step.name}`, step.work))}
           {nodes.total > 0 && row(plural(nodes.total, 'node'), nodes.text)}
           {row('Next', next)}

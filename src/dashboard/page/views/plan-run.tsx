@@ -94,7 +94,7 @@ const RunHeader = ({ view }: { readonly view: PlanRunView }): JSX.Element => (
 );
 
 function RunActions({
-  view: { plan, run, actions, mayRunAgain, archived },
+  view: { plan, run, actions, mayRunAgain, archived, whyNotResumable },
 }: {
   readonly view: PlanRunView;
 }): JSX.Element {
@@ -122,6 +122,9 @@ function RunActions({
         </button>
         {archived === undefined && <PageLink to={{ kind: 'plan-net', plan, run }}>As a net</PageLink>}
       </p>
+      {whyNotResumable !== undefined && (
+        <p class="note">This run cannot be resumed, because {whyNotResumable}.</p>
+      )}
       {problems.length > 0 && <Problems problems={problems} />}
     </>
   );
@@ -169,6 +172,11 @@ function RunFacts({ view }: { readonly view: PlanRunView }): JSX.Element {
         {resumes !== undefined && (
           <Fact name="Resumes">
             <PageLink to={{ kind: 'plan-run', plan, run: resumes }}>{resumes}</PageLink>
+          </Fact>
+        )}
+        {view.resumedAs !== undefined && (
+          <Fact name="Resumed as">
+            <PageLink to={{ kind: 'plan-run', plan, run: view.resumedAs }}>{view.resumedAs}</PageLink>
           </Fact>
         )}
       </dl>

@@ -6,6 +6,7 @@ import {
   planTexts,
   releaseTurn,
   RequestWarnings,
+  turnsHeldBy,
   UnseenWarningsError,
 } from '../../../orchestration/operations/index.ts';
 import type { OperationContext, StoreClient } from '../../../orchestration/operations/index.ts';
@@ -37,7 +38,7 @@ export interface ActingViewer {
 const timeoutMs = 30_000;
 const noteLengthMax = 500;
 
-/** Rejects if the action failed. With `seenWarnings`, any other warning keeps a run from starting. */
+/** Rejects if the action failed. With `seenWarnings`, any other warning keeps a run from starting, and a node from being forgotten. */
 export const performAction = async (
   actor: ActingViewer,
   plans: PlansSnapshot,
@@ -59,7 +60,7 @@ export const performAction = async (
   } catch (error) {
     if (!(error instanceof UnseenWarningsError)) throw error;
     return {
-      text: 'Nothing was started. Read the warning, then confirm again.',
+      text: 'Nothing was done. Read the warning, then confirm again.',
       isHeld: true,
       ...warnings.fields,
     };
@@ -165,11 +166,13 @@ const forgetAction = async (
   { node, values }: Extract<ActionRequest, { readonly name: 'forget' }>,
 ): Promise<ActionOutcome | string> => {
   try {
+    const turns = await turnsHeldBy(context, node);
     const keys = await forgetNodes(context, [node], values);
-    if (keys.length === 0) return `The records of ${node} were deleted.`;
+    const released = turns.map((turn) => ` Its turn ${turn} was released.`).join('');
+    if (keys.length === 0) return `The records of ${node} were deleted.${released}`;
     return values === 'delete'
-      ? `The records and values of ${node} were deleted.`
-      : `The records of ${node} were deleted, and its values were kept.`;
+      ? `The records and values of ${node} were deleted.${released}`
+      : `The records of ${node} were deleted, and its values were kept.${released}`;
   } catch (error) {
     if (error instanceof NodeHasValuesError)
       return {

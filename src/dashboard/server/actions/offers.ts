@@ -6,15 +6,22 @@
  * it cannot be undone. `text` describes an input field, whose value fills the empty string in the request.
  */
 import type { MemberStatus } from '../../../client/index.ts';
-import { nodeRecordKey, planRunKey, nodeValuesPattern } from '../../../protocol/keys/index.ts';
+import { forgottenTurnWarning } from '../../../orchestration/operations/index.ts';
+import {
+  nodeKeysPattern,
+  nodeRecordKey,
+  planRunKey,
+  nodeValuesPattern,
+} from '../../../protocol/keys/index.ts';
 import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
-import { connectionKey } from '../../../orchestration/waits/index.ts';
+import { connectionKey, hasTurn, type TurnQueues } from '../../../orchestration/waits/index.ts';
 import { turnAtWorkKey, turnGrantedKey } from '../../../protocol/waiting/index.ts';
 import { shellWord } from '../../../lib/values/index.ts';
 import type { Action, PendingApproval } from '../../models/index.ts';
 import type { NodeFacts } from '../facts/facts.ts';
 import { clusterNameKey, noteKey, recordKey } from '../history/records.ts';
 import type { PlansSnapshot, RunState } from '../views/plans-snapshot.ts';
+import type { Site } from './resumable.ts';
 import type { Rights } from './rights.ts';
 import { cancelOffers, puppetRunOffers, rerunOffers, resumeOffers, type Viewer } from './run-offers.ts';
 import { pauseOffers, type RerunTarget } from './rerun-actions.ts';
@@ -29,7 +36,7 @@ export interface ActionOffers {
   /** Offers to repeat a node's last Puppet run if a plan ordered it, and otherwise to run the Puppet agent. */
   toRun(nodes: readonly string[], plans: PlansSnapshot, nodeFacts: NodeFacts): readonly Action[];
   /** For an offline node. */
-  toForget(node: string): readonly Action[];
+  toForget(node: string, turns: TurnQueues): readonly Action[];
   /** For a node that still holds a turn (a cluster-wide semaphore) without using it. */
   toRelease(turn: string, node: string): readonly Action[];
   /** `principal`: the node's identity, as `realm:name`. */
@@ -40,7 +47,7 @@ export interface ActionOffers {
     nodeFacts: NodeFacts,
   ): readonly Action[];
   /** Offers to cancel a run in progress, or to resume a finished one. */
-  forPlanRun(run: RunState, nodeFacts: NodeFacts): readonly Action[];
+  forPlanRun(run: RunState, site: Site): readonly Action[];
   /** Whether this dashboard may write the incident history. */
   readonly mayRecordIncidents: boolean;
   /** Whether the viewer may add a note to an incident, and remove it. */
@@ -63,15 +70,15 @@ export const offersFor = (rights: Rights, connectionOptions: readonly string[] =
     revoked: rights.revoked,
     toRun: (nodes, plans, nodeFacts) => puppetRunOffers(viewer, nodes, plans, nodeFacts),
     forServer: (member, otherServers) => drainOffers(viewer, member, otherServers),
-    toForget: (node) => forgetOffers(viewer, node),
+    toForget: (node, turns) => forgetOffers(viewer, node, turns),
     toRelease: (turn, node) => releaseOffers(viewer, turn, node),
     forNode: (node, principal, plans, nodeFacts) => [
       ...rerunOffers(viewer, node, plans, nodeFacts),
       ...accessOffers(viewer, principal),
     ],
-    forPlanRun: (run, nodeFacts) => {
+    forPlanRun: (run, site) => {
       const isInProgress = run.facts.result === undefined;
-      return isInProgress ? cancelOffers(viewer, run) : resumeOffers(viewer, run, nodeFacts);
+      return isInProgress ? cancelOffers(viewer, run) : resumeOffers(viewer, run, site);
     },
     forSchedule: (schedule) => scheduleOffers(schedule, rights, command),
     mayRecordIncidents: rights.may('resolve', recordKey('*')),
@@ -117,14 +124,27 @@ const drainOffers = (
   ];
 };
 
-const forgetOffers = ({ rights, command }: Viewer, node: string): readonly Action[] => {
-  const mayForget = rights.may('delete', connectionKey(node)) && rights.may('delete', nodeRecordKey(node));
+const forgetOffers = ({ rights, command }: Viewer, node: string, turns: TurnQueues): readonly Action[] => {
+  const heldTurns = [...turns.names].filter((turn) =>
+    turns.get(turn).some((one) => one.node === node && hasTurn(one)),
+  );
+  const keys = [
+    connectionKey(node),
+    nodeRecordKey(node),
+    ...heldTurns.map((turn) => turnGrantedKey(node, turn)),
+  ];
+  const mayForget =
+    rights.may('list', nodeKeysPattern(node)) && keys.every((key) => rights.may('delete', key));
   if (!mayForget) return [];
+  const warned = heldTurns.length > 0 && {
+    warnings: heldTurns.map((turn) => forgottenTurnWarning(node, turn)),
+  };
   const effect = `Do this only if ${node} is gone permanently. Its node record and Puppet run history are deleted, and it is no longer reported as offline.`;
   const choice = (values: 'delete' | 'keep', consequence: string): Action => ({
     request: { name: 'forget', node, values },
     label: values === 'delete' ? 'Delete and forget' : 'Keep and forget',
     question: `${effect} ${consequence}`,
+    ...warned,
     command: command('nodes', '--forget', node, `--${values}-values`),
     isFinal: true,
   });
@@ -138,6 +158,7 @@ const forgetOffers = ({ rights, command }: Viewer, node: string): readonly Actio
       request: { name: 'forget', node },
       label: `Forget ${node}`,
       question: `${effect} If it has published values, you are asked about them first.`,
+      ...warned,
       command: command('nodes', '--forget', node),
       choices: [
         ...(rights.may('delete', pattern) ? [deletion] : []),

@@ -80,6 +80,8 @@ export const resumeAction = async (
   plans: PlansSnapshot,
   run: string,
 ): Promise<ActionOutcome> => {
+  const successor = plans.successors.get(run);
+  if (successor !== undefined) throw new Error(`Nothing was done: run ${successor} has already resumed it.`);
   const started = await resumeRun(context, addressOf(plans, run)).catch(
     rethrowWithMessages({
       still_running: `Run ${run} is still running.`,

@@ -6,14 +6,20 @@
  * would run, and `isFinal` means that the action cannot be undone.
  */
 import { canRepeat, remainingStepLine } from '../../../orchestration/operations/index.ts';
-import { hasApprovalRule, stepText, unfitNodesProblem } from '../../../orchestration/plans/model/index.ts';
+import {
+  hasApprovalRule,
+  parseStepName,
+  stepText,
+  unfitNodesProblem,
+} from '../../../orchestration/plans/model/index.ts';
 import { orderKey, planResultKey, planRunKey } from '../../../protocol/keys/index.ts';
-import { planOfWork } from '../../../orchestration/plans/engine/index.ts';
+import { cleanupsMissedByCancelling, planOfWork } from '../../../orchestration/plans/engine/index.ts';
 import type { Action } from '../../models/index.ts';
 import type { NodeFacts } from '../facts/facts.ts';
 import { nameRangesText } from '../incidents/texts.ts';
 import { lastWorkOf, type PlansSnapshot, type RunState } from '../views/plans-snapshot.ts';
 import { agentWork } from './plan-actions.ts';
+import { resumeObstacle, type Site } from './resumable.ts';
 import type { Rights } from './rights.ts';
 
 /** The person to whom actions are offered. */
@@ -133,16 +139,26 @@ const agentOffers = (
 const mayControlPublishedRun = (rights: Rights, { plan, run }: RunState['facts']): boolean =>
   run.publication !== undefined && rights.mayStart?.(plan) === true;
 
+/** A cleanup inside a loop is named once. */
+const skippedCleanupWarnings = (facts: RunState['facts']): readonly string[] =>
+  [...new Set(cleanupsMissedByCancelling(facts).map((name) => parseStepName(name).shared))].map(
+    (name) => `cancelling now skips the cleanup ${name}: resume the run afterwards, or clean up by hand`,
+  );
+
 /** For a run in progress. */
 export const cancelOffers = ({ rights, command }: Viewer, { facts, title }: RunState): readonly Action[] => {
   const { plan, id } = facts;
   const mayCancel = mayControlPublishedRun(rights, facts) || rights.may('resolve', planResultKey(plan, id));
   if (!mayCancel) return [];
+  // A cleanup can become due while the dialog is open, so the question covers those too.
+  const hasCleanups = facts.run.plan.steps.some(({ always }) => always === true);
+  const warnings = hasCleanups ? skippedCleanupWarnings(facts) : [];
   return [
     {
       request: { name: 'cancel', plan, run: id },
       label: 'Cancel the run',
-      question: `Nodes that are running ${title} will be told to stop, and no others will start. Completed work is kept, and you can resume the run later.`,
+      question: `Nodes that are running ${title} will be told to stop, and no others will start${hasCleanups ? ', not even for a cleanup' : ''}. Completed work is kept, and you can resume the run later.`,
+      ...(warnings.length > 0 && { warnings }),
       command: command('plan', 'cancel', id),
       isFinal: false,
     },
@@ -150,19 +166,16 @@ export const cancelOffers = ({ rights, command }: Viewer, { facts, title }: RunS
 };
 
 /** For a finished run. */
-export const resumeOffers = (
-  { rights, command }: Viewer,
-  { facts, title, startedBy, resumption }: RunState,
-  { nodeRecords }: NodeFacts,
-): readonly Action[] => {
+export const resumeOffers = ({ rights, command }: Viewer, state: RunState, site: Site): readonly Action[] => {
+  const { facts, title, startedBy, resumption } = state;
   const { plan, id, run } = facts;
   const { steps } = run.plan;
   const nodes = new Set(steps.flatMap(({ targets }) => targets));
   const mayResume =
     mayControlPublishedRun(rights, facts) ||
-    (canRepeat(steps, nodeRecords, run.skip) && mayRun(rights, plan, nodes));
+    (canRepeat(steps, site.facts.nodes.nodeRecords, run.skip) && mayRun(rights, plan, nodes));
   const remaining = mayResume ? resumption() : undefined;
-  if (remaining === undefined) return [];
+  if (remaining === undefined || resumeObstacle(state, site) !== undefined) return [];
   const { warnings } = remaining;
   const effect = `A new run of ${title} will do the work that did not succeed in this one`;
   return [

@@ -1,4 +1,5 @@
 /** The view of the steps that wait for approval. */
+import { remainingSteps } from '../../../orchestration/operations/index.ts';
 import {
   parseStepName,
   concurrencyOf,
@@ -64,7 +65,7 @@ export const pendingApproval = (
   const rule = approval?.rule;
   const skipped = new Set(run.skip);
   const isIncluded = ({ name }: Step): boolean => !skipped.has(name);
-  const nodes = [...new Set(steps.filter(isIncluded).flatMap(({ targets }) => targets))];
+  const nodes = [...new Set(remainingSteps(run).flatMap(({ targets }) => targets))];
   // `ineligible` is the reason why an approval by the viewer would not count.
   const { ineligible } = offers.approverStatus(state, step);
   return {
@@ -80,6 +81,7 @@ export const pendingApproval = (
     // The approval rule, and who has approved so far.
     ...(rule && { needs: tallyText(rule, facts.questions?.get(step)) }),
     isNoop: run.noop,
+    ...(run.resumes && { resumes: run.resumes.run }),
     parameters: parametersOf(run),
     nodes: { total: nodes.length, text: nameRangesText(nodes) },
     next: nextStepsText(stepsAfter(steps, step).filter(isIncluded)),

@@ -22,6 +22,7 @@ import {
   stepsByName,
   runTitle,
   shownCause,
+  type PlanRun,
   type PlanView,
   type Step,
 } from '../../../orchestration/plans/model/index.ts';
@@ -31,7 +32,9 @@ import type { PlanFacts, PlanRunFact } from '../facts/facts.ts';
 import type { ArchivedRun } from '../facts/followed-archive.ts';
 import { answersByStep, type ApprovalAnswer } from './approval-answers.ts';
 
-interface Resumption {
+export interface Resumption {
+  /** The new run. */
+  readonly run: PlanRun;
   readonly steps: readonly RemainingStep[];
   /** What it assumes of the nodes that were left half-way. */
   readonly warnings: readonly string[];
@@ -43,6 +46,8 @@ export interface RunState {
   readonly startedBy: string;
   /** `startedBy` with its realm, as `realm:name`. */
   readonly requester: string;
+  /** The identity whose permissions the run has: for a published plan, its publisher's. */
+  readonly author: string | undefined;
   /** The steps that wait for approval. */
   readonly stepsAwaitingApproval: readonly string[];
   /** 'running', 'waiting' (in the queue), `awaitingApproval`, or the outcome. */
@@ -66,6 +71,8 @@ export interface PlansSnapshot {
   /** The newest first. */
   readonly runs: readonly RunState[];
   readonly byRunId: ReadonlyMap<string, RunState>;
+  /** By run: the latest run that resumes it. */
+  readonly successors: ReadonlyMap<string, string>;
   /** The cluster time at which the next run's window closes, which outdates this snapshot. Infinity if no window is open. */
   readonly outdatedAtMs: number;
 }
@@ -96,11 +103,13 @@ export const plansSnapshot = ({ runs, turns }: PlanFacts, nowMs = 0): PlansSnaps
     if (state.facts.result === undefined && windowEndMs > nowMs)
       nextWindowEndMs = Math.min(nextWindowEndMs, windowEndMs);
   }
-  return {
-    byRunId,
-    outdatedAtMs: nextWindowEndMs,
-    runs: [...byRunId.values()].sort((a, b) => b.facts.startedAtMs - a.facts.startedAtMs),
-  };
+  const newestFirst = [...byRunId.values()].sort((a, b) => b.facts.startedAtMs - a.facts.startedAtMs);
+  const successors = new Map<string, string>();
+  for (const { facts } of newestFirst) {
+    const resumed = byRunId.get(facts.run.resumes?.run ?? '')?.facts;
+    if (resumed?.plan === facts.plan) successors.getOrInsert(resumed.id, facts.id);
+  }
+  return { byRunId, successors, outdatedAtMs: nextWindowEndMs, runs: newestFirst };
 };
 
 const cachedStateOf = (
@@ -160,13 +169,14 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
     const finished = resumableRun(facts.id, runFuture, resultFuture, derived);
     if ('problem' in finished || finished.result.newerRun !== undefined) return undefined;
     const next = resumedRun(finished.value, facts.id, finished.result);
-    return { steps: remainingWork(next), warnings: resumeWarnings(next, finished.result) };
+    return { run: next, steps: remainingWork(next), warnings: resumeWarnings(next, finished.result) };
   };
   let resumption: { readonly value: Resumption | undefined } | undefined;
   return {
     facts,
     startedBy: principalDisplayName(runFuture.producer),
     requester: runFuture.producer,
+    author: runFuture.author,
     stepsAwaitingApproval: waitingStepNames,
     status,
     tone: toneOfRunStatus(status),

@@ -5,6 +5,7 @@ import { dueAt, timeText } from '../../../orchestration/schedules/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
 import { decodedName } from '../../../protocol/scopes/index.ts';
 import type { PlanRunRow, UpcomingRun, ViewOf, RowRange } from '../../models/index.ts';
+import { resumeObstacle } from '../actions/resumable.ts';
 import type { Facts } from '../facts/facts.ts';
 import type { Snapshot } from './snapshot.ts';
 import type { ArchivedRun } from '../facts/followed-archive.ts';
@@ -116,10 +117,11 @@ const unknownRunView = (plan: string, run: string): ViewOf<'plan-run'> => ({
 
 /** `offers` builds the buttons that the viewer may use. `archived` is the run's entry in a console's history. */
 export const planRunView = (
-  { plans, offers, facts: { nodes } }: Snapshot,
+  snapshot: Snapshot,
   topic: RunTopic,
   archived?: ArchivedRun,
 ): ViewOf<'plan-run'> => {
+  const { plans, offers } = snapshot;
   const { plan, run, step: expandedStepName, window } = topic;
   const state = runStateOf(plans, plan, run);
   if (state === undefined)
@@ -129,6 +131,8 @@ export const planRunView = (
   const description = title === plan ? facts.run.plan.description : undefined;
   const times = new RunTimes(facts);
   const { publication, resumes } = facts.run;
+  const resumedAs = plans.successors.get(run);
+  const whyNotResumable = resumeObstacle(state, snapshot);
   const waitsForRun = awaitedRunIn(facts.place);
   const awaitedPlan = waitsForRun && plans.runs.find((other) => other.facts.id === waitsForRun)?.facts.plan;
   const folded = new Map(withLoopsFolded(view().steps).map((step) => [step.name, step]));
@@ -151,8 +155,14 @@ export const planRunView = (
     ...(facts.endedAtMs !== undefined && { endedAtMs: facts.endedAtMs }),
     parameters: parametersOf(facts.run),
     ...(publication && { publication: versionAndCommitOf(publication) }),
-    mayRunAgain: publication !== undefined && facts.result !== undefined && offers.mayStart(plan),
+    mayRunAgain:
+      publication !== undefined &&
+      facts.result !== undefined &&
+      offers.mayStart(plan) &&
+      snapshot.facts.publications.of(plan).kind !== 'withdrawn',
     ...(resumes && { resumes: resumes.run }),
+    ...(resumedAs !== undefined && { resumedAs }),
+    ...(whyNotResumable !== undefined && { whyNotResumable }),
     ...(waitsForRun !== undefined && { waitsForRun }),
     ...(awaitedPlan !== undefined && { awaitedPlan }),
     steps: steps.map((step) => stepRow({ plans, offers }, state, times, step, steps.length)),
@@ -160,7 +170,7 @@ export const planRunView = (
       targets: rowsInRange(expandedStep.targets, window, (target) => targetRow(target, expandedStep, times)),
     }),
     events: eventRows(archivedRunOf(state, archived)),
-    actions: offers.forPlanRun(state, nodes),
+    actions: offers.forPlanRun(state, snapshot),
   };
 };
 

@@ -2,6 +2,7 @@
 import { errorMessage } from '../../../lib/values/index.ts';
 import { dueAt, timeText, type KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import { principalDisplayName } from '../../../orchestration/waits/index.ts';
+import { decodedName } from '../../../protocol/scopes/index.ts';
 import type { ScheduleRow, ViewOf, RowRange } from '../../models/index.ts';
 import type { Snapshot } from './snapshot.ts';
 import { rowsInRange } from './rows.ts';
@@ -36,16 +37,23 @@ export const schedulesView = (
     kind: 'schedules',
     schedules: rowsInRange(all, window, (known) => {
       // The schedule's latest run, and its latest start if that was skipped.
-      const { run, leftOut } = known.state;
+      const { run, leftOut, sinceMs } = known.state;
       const last = run && plans.byRunId.get(run.id);
+      const { plan, published } = known.schedule;
+      const isWithdrawn = published === true && facts.publications.of(plan).kind === 'withdrawn';
       return {
         id: known.name,
-        plan: known.schedule.plan,
+        plan,
         ...timingOf(known, facts.nowMs),
         by: principalDisplayName(known.principal),
+        ...(known.pausedBy !== undefined && {
+          paused: { by: decodedName(principalDisplayName(known.pausedBy)), atMs: sinceMs },
+        }),
         ...(last && { last: { plan: last.facts.plan, run: last.facts.id, status: last.status } }),
         ...(leftOut && { leftOut: leftOut.reason }),
-        actions: offers.forSchedule(known),
+        actions: offers
+          .forSchedule(known)
+          .filter(({ request }) => !isWithdrawn || request.name !== 'run-schedule'),
       };
     }),
   };

@@ -2,9 +2,14 @@
 import { deleteOperation } from '../../../client/index.ts';
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import { hasErrorCode, type Future } from '../../../protocol/index.ts';
-import { isNodeStatusKey, isPublishedValue, nodeKeysPattern } from '../../../protocol/keys/index.ts';
+import {
+  isNodeStatusKey,
+  isPublishedValue,
+  nodeKeysPattern,
+  parseTurnKey,
+} from '../../../protocol/keys/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
-import type { OperationContext } from '../context.ts';
+import { warn, type OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { inParallel, listAllOrThrow } from '../reads.ts';
 import { isPlainName, listNodes, type NodeList } from './list-nodes.ts';
@@ -49,6 +54,19 @@ const futuresOf = async (
   }
 };
 
+const turnsHeldIn = (futures: readonly Future[]): readonly string[] =>
+  futures.flatMap(({ key, state }) => {
+    const parsed = parseTurnKey(key);
+    return parsed?.kind === 'granted' && state === 'resolved' ? parsed.turn : [];
+  });
+
+/** The turns that forgetting the node would release. */
+export const turnsHeldBy = async (context: OperationContext, node: string): Promise<readonly string[]> =>
+  turnsHeldIn(await futuresOf(context, node));
+
+export const forgottenTurnWarning = (node: string, turn: string): string =>
+  `forgetting ${node} releases its turn ${turn}, so the next node starts immediately, although ${node} is offline`;
+
 /** Also accepts the name of a node that is not listed, because only its values are left. Such a node is in `names`, but not in `states`. */
 export const selectToForget = async (
   context: OperationContext,
@@ -88,6 +106,9 @@ export const forgetNodes = async (
   const futures = nodes.flatMap((node) => futuresByNode.get(node) ?? []);
   const valueKeys = futures.filter(isPublishedValue).map(({ key }) => key);
   if (valueKeys.length > 0 && values === undefined) throw new NodeHasValuesError(valueKeys);
+  for (const [node, own] of futuresByNode)
+    for (const turn of turnsHeldIn(own)) warn(context, forgottenTurnWarning(node, turn));
+  context.beforeStart?.();
   const recordKeys = futures.map(({ key }) => key).filter(isNodeStatusKey);
   // The values go first, so that a node stays listed if one cannot be deleted. One by one, because a relay accepts no batches.
   for (const key of [...(values === 'delete' ? valueKeys : []), ...recordKeys])
