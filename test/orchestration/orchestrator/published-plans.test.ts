@@ -204,7 +204,7 @@ describe('a requester', () => {
     const hidden = await told('db1');
     expect(hidden).toMatch(/install\.yaml:4: parameter nodes: db1 does not fit/);
     for (const nodes of ['db2', 'group=secret', 'group=secrets', 'role=db'])
-      expect(await told(nodes)).toBe(hidden.replace('db1', nodes));
+      expect(await told(nodes)).toBe((hidden as string).replace('db1', nodes));
     expect(await told('group=secret', 'admin')).toContain('did you mean secrets?');
     expect(cluster.runs).toEqual([]);
   });
