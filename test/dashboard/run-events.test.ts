@@ -37,10 +37,10 @@ test('an answer that did not count stays visible', () => {
       'console:remy answered second',
     ),
   ).toEqual([
-    'remy answered first',
-    'remy answered second',
-    'dora answered second',
+    'remy answered first (not counted)',
+    'remy answered second (not counted)',
+    'dora answered second (not counted)',
     'remy approved second',
-    'remy answered second',
+    'remy answered second (not counted)',
   ]);
 });

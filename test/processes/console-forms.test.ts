@@ -51,7 +51,7 @@ describe.skipIf(chromiumFile === undefined)('the forms', () => {
   };
 
   beforeAll(async () => {
-    const start = ['paste', 'replaced', 'raced', 'grown', 'retried', 'left', 'drained'];
+    const start = ['paste', 'replaced', 'raced', 'grown', 'retried', 'left', 'drained', 'behind'];
     const roles = { ...rigRoles, operators: { view: true, turns: true, start } };
     rig = await Rig.start({ tls: true, files: 'dist/dashboard', settings: async () => ({ roles }) });
     await rig.node('web1');

@@ -83,7 +83,7 @@ describe.skipIf(chromiumFile === undefined)('a failed deployment', () => {
       await rig.admin.await(planResultKey('deploy', json.run));
       expect((await api.call(dora, `GET /runs/${json.run}`)).json).toMatchObject({
         resumes: run,
-        cause: expect.stringContaining(`the newer run ${newer} has already worked on web2`),
+        cause: expect.stringContaining(`the newer run ${newer} has already worked on web1, web2`),
       });
       ({ run } = json);
     }

@@ -87,6 +87,7 @@ export class FakeFacts implements Facts {
   plans: Facts['plans'] = { runs: this.planRuns, turns: { queues: new TurnQueues(), changeCount: 0 } };
   reruns: Facts['reruns'] = { isLoaded: true, missed: [] };
   schedules: Facts['schedules'] = { known: [] };
+  publications: Facts['publications'] = { of: () => ({ kind: 'hidden' }) };
   selectorFacts: Facts['selectorFacts'] = {};
 
   get looks(): number {

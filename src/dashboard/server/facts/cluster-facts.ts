@@ -65,6 +65,7 @@ import { ConfirmedClock } from './confirmed-clock.ts';
 import { nodeRecordOf, onlyRunFutures, puppetRunOf, waitingRecordOf } from './fact-readers.ts';
 import { FollowedKeys, type SubscribeClient } from './followed-keys.ts';
 import { FollowedPlans } from './followed-plans.ts';
+import { FollowedPublications } from './followed-publications.ts';
 import { FollowedSchedules } from './followed-schedules.ts';
 import { FollowedSelectorFacts } from './selector-facts.ts';
 import { PolledReruns } from './polled-reruns.ts';
@@ -139,6 +140,7 @@ export class ClusterFacts implements Facts {
   /** Groups and classes, for selectors. */
   readonly selectorFacts: SelectorData;
   readonly schedules: FollowedSchedules;
+  readonly publications: FollowedPublications;
   readonly clusterId: string;
   clusterName = '';
   readonly clock: ConfirmedClock;
@@ -183,6 +185,7 @@ export class ClusterFacts implements Facts {
     this.#followClusterName();
     this.selectorFacts = new FollowedSelectorFacts({ client, changed, signal });
     this.schedules = new FollowedSchedules({ client, changed, signal });
+    this.publications = new FollowedPublications({ client, changed, signal });
     this.#polledReruns = new PolledReruns({
       client,
       nowMs: () => this.nowMs,

@@ -8,6 +8,7 @@ import type { NodeRun, StoredRecord, TurnQueues } from '../../../orchestration/w
 import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import type { RerunReport } from '../../../orchestration/operations/index.ts';
 import type { MissedChange } from '../history/missed-reruns.ts';
+import type { PublicationFact } from './followed-publications.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
 import type { SelectorData } from '../../../orchestration/plans/language/index.ts';
 import type { NodeRecord } from '../../../orchestration/plans/model/index.ts';
@@ -94,6 +95,7 @@ export interface Facts {
   readonly plans: PlanFacts;
   readonly reruns: RerunFacts;
   readonly schedules: { readonly known: readonly KnownSchedule[] };
+  readonly publications: { readonly of: (plan: string) => PublicationFact };
   /** Groups and classes, for selectors. */
   readonly selectorFacts: SelectorData;
   readonly status: ClusterStatus | undefined;

@@ -40,7 +40,7 @@ export const offlineSymptoms = (inputs: Inputs): readonly Symptom[] => {
         ? `Start ${node} or its relay (the dashboard cannot do this), then run Puppet on it.`
         : 'If this is unexpected, start the node or its relay. The dashboard cannot do this.',
       detailsLink: { text: `View ${node}`, topic: { kind: 'node', node } },
-      actions: (offers) => (awaited.has(node) ? [] : offers.toForget(node)),
+      actions: (offers) => (awaited.has(node) ? [] : offers.toForget(node, facts.plans.turns.queues)),
     }));
 };
 

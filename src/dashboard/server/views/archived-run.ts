@@ -47,7 +47,7 @@ export const eventRows = (archived: ArchivedRun | undefined): readonly RunEventR
     .map(({ kind, by, atMs, step, nodes }, index) => ({
       id: String(index),
       by: nameOf(by),
-      text: `${kind} ${step ?? (nodes === undefined ? 'the run' : `the work on ${nameRangesText(nodes)}`)}`,
+      text: `${kind} ${step ?? (nodes === undefined ? 'the run' : `the work on ${nameRangesText(nodes)}`)}${kind === 'answered' ? ' (not counted)' : ''}`,
       atMs,
     }));
 

@@ -168,7 +168,7 @@ export const nodeView = (snapshot: Snapshot, { node }: { readonly node: string }
     outdated: outdatedOf(snapshot, lastFinishedRun),
     ...(reruns && { reruns }),
     actions: [
-      ...(isOffline ? snapshot.offers.toForget(node) : []),
+      ...(isOffline ? snapshot.offers.toForget(node, snapshot.facts.plans.turns.queues) : []),
       ...snapshot.offers.forNode(node, principal, snapshot.plans, snapshot.facts.nodes),
     ],
   };
