@@ -185,6 +185,9 @@ describe('a tab', () => {
     const third = openTab();
     third.send({ kind: 'hello', session });
     await expect.poll(() => kindsOf(third)).toEqual(['welcome', 'line']);
+    const fourth = openTab();
+    fourth.send({ kind: 'hello', link: secretOf(link), session });
+    await expect.poll(() => kindsOf(fourth)).toEqual(['welcome', 'line']);
   });
 
   test.each([

@@ -80,7 +80,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
       expect(await notice(tab), address).toMatch(since);
       expect(await notice(tab), address).toMatch(/No leader answers|connection to the cluster is lost/);
       expect(await content(tab), address).not.toMatch(
-        /Nothing needs attention|healthy|\bconnected\b|not answered|Permission denied|no Puppet run/i,
+        /Nothing needs attention|healthy|\bconnected\b(?! to|.*last known)|not answered|Permission denied|no Puppet run/i,
       );
       expect(await tab.locator('.sign.good, .sign.busy').count(), address).toBe(0);
       expect(await tab.evaluate('document.documentElement.scrollWidth <= innerWidth'), address).toBe(true);

@@ -59,7 +59,7 @@ export interface HistoryEntry {
   /** In a grouped search: this entry is the newest of these operations, and the others are not listed. */
   readonly group?: HistoryGroup;
   readonly reruns?: RerunGroup;
-  /** What the requester of a published plan has sent. */
+  /** Of a published plan: what the requester has sent and, since 0.6, the fixed values and defaults. */
   readonly parameters?: Readonly<Record<string, string>>;
   readonly actions: readonly HistoryAction[];
   /** The console could not read the run's nodes or their outcomes. */

@@ -17,7 +17,7 @@ export const linkPrefix = '#link=';
 
 export type PageMessage =
   /** `link`: from the fragment of a new link. `session`: from an earlier `welcome`, kept by the browser for this origin. */
-  | { readonly kind: 'hello'; readonly link: string }
+  | { readonly kind: 'hello'; readonly link: string; readonly session?: string }
   | { readonly kind: 'hello'; readonly session: string }
   /** `id` is chosen by the page. The same id again replaces the topic, for example when a list is scrolled. */
   | { readonly kind: 'follow'; readonly id: number; readonly topic: Topic }

@@ -31,9 +31,12 @@ export class LinkSessions {
     return secret;
   }
 
-  useLink(secret: string): AdmissionResult {
+  /** A browser that opens its link again gets in with the session that it has. */
+  useLink(secret: string, earlierSession = ''): AdmissionResult {
     const hash = hashOf(secret);
     if (!this.#links.delete(hash)) {
+      const resumed = this.resume(earlierSession);
+      if (resumed.ok) return resumed;
       const reason = this.#usedLinks.has(hash)
         ? 'This link has already been used. It works only once.'
         : 'This link is not valid. The dashboard may have been restarted.';

@@ -114,7 +114,7 @@ const move = v.variant('name', [
 
 /** `hello` logs in with the secret of a link or of a session. `follow` subscribes to a topic, and `leave` unsubscribes. */
 const message = v.union([
-  v.strictObject({ kind: v.literal('hello'), link: secret }),
+  v.strictObject({ kind: v.literal('hello'), link: secret, session: v.exactOptional(secret) }),
   v.strictObject({ kind: v.literal('hello'), session: secret }),
   v.strictObject({ kind: v.literal('follow'), id: wholeNumber, topic: topicSchema }),
   v.strictObject({ kind: v.literal('leave'), id: wholeNumber }),

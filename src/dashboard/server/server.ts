@@ -65,7 +65,7 @@ const linkAdmission = (
     if (problem !== undefined) return { status: 403, problem };
     // Checks the tab's first message, which has either a link or a session secret.
     return (hello) => {
-      const result = 'link' in hello ? sessions.useLink(hello.link) : sessions.resume(hello.session);
+      const result = 'link' in hello ? sessions.useLink(hello.link, hello.session) : sessions.resume(hello.session);
       return result.ok ? { ...result, source } : { kind: 'refused', ...result };
     };
   },

@@ -59,6 +59,9 @@ export function StatusIcon({ sign }: { readonly sign: IconKind }): JSX.Element {
   );
 }
 
+/** Follows a text that describes a present state. */
+export const LastKnown = (): JSX.Element => <>{useIsOutOfDate() && ' (last known)'}</>;
+
 /** An icon with its label. */
 export function Status({
   sign,
@@ -73,7 +76,7 @@ export function Status({
       <StatusIcon sign={knownSign} />
       <bdi>
         {children}
-        {knownSign !== sign && ' (last known)'}
+        {knownSign !== sign && <LastKnown />}
       </bdi>
     </span>
   );

@@ -19,13 +19,15 @@ interface Post {
   readonly idempotencyKey?: string;
 }
 
+/** The request was not refused, so it may have had an effect. */
+export const isUnanswered = ({ status }: { readonly status: number }): boolean => status === 0 || status >= 500;
+
 /** Sends a GET request, or a POST if `post` is given. Failures are returned, never thrown. */
 export const callApi = async <Value>(path: string, post?: Post): Promise<ApiResult<Value>> => {
   const answer = await send(apiRoot + path, jsonOf<Value & { readonly warnings?: readonly string[] }>, post);
   if (answer.ok)
     return answer.value.warnings === undefined ? answer : { ...answer, warnings: answer.value.warnings };
-  const isUnanswered = answer.status === 0 || answer.status >= 500;
-  if (post === undefined || !isUnanswered) return answer;
+  if (post === undefined || !isUnanswered(answer)) return answer;
   // Only a request that starts a run has an idempotency key.
   const effect =
     post.idempotencyKey === undefined

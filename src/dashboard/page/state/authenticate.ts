@@ -32,9 +32,9 @@ export function authenticate(): LiveClient {
   let unusedSecret = link?.link;
   // The secret works only once, so every later connection sends the session instead.
   const nextHello = (): PageMessage => {
-    if (unusedSecret === undefined)
-      return { kind: 'hello', session: localStorage.getItem(sessionStorageKey) ?? '' };
-    const hello: PageMessage = { kind: 'hello', link: unusedSecret };
+    const session = localStorage.getItem(sessionStorageKey) ?? '';
+    if (unusedSecret === undefined) return { kind: 'hello', session };
+    const hello: PageMessage = { kind: 'hello', link: unusedSecret, session };
     unusedSecret = undefined;
     return hello;
   };

@@ -14,7 +14,7 @@ import { LongText } from '../parts/long-text.tsx';
 import { Output } from '../parts/output.tsx';
 import { Actions } from '../parts/action-dialog.tsx';
 import { Section } from '../parts/section.tsx';
-import { Status } from '../parts/signs.tsx';
+import { LastKnown, Status } from '../parts/signs.tsx';
 import { Key, plural, Elapsed, PageLink, FutureLink } from '../parts/texts.tsx';
 import { statusColumn, type Columns } from '../parts/table.tsx';
 import { NodeRerunSections } from './reruns.tsx';
@@ -67,7 +67,7 @@ const Facts = ({ facts }: Pick<NodeView, 'facts'>): JSX.Element => (
     {facts.map(({ name, text }) => (
       <div key={name}>
         <dt>{name}</dt>
-        <dd>{text}</dd>
+        <dd>{text}{name === 'Connection' && <LastKnown />}</dd>
       </div>
     ))}
   </dl>

@@ -6,7 +6,7 @@ import { useTopic } from '../parts/context.ts';
 import { Filter } from '../parts/filter.tsx';
 import { LongTable, statusColumn, type Columns } from '../parts/table.tsx';
 import { Empty, Heading, WhenLoaded } from '../parts/notices.tsx';
-import { Status } from '../parts/signs.tsx';
+import { LastKnown, Status } from '../parts/signs.tsx';
 import { plural, Elapsed, PageLink, NodeLink } from '../parts/texts.tsx';
 import { initialRowRange } from '../state/row-heights.ts';
 
@@ -17,7 +17,7 @@ const columns: Columns<NodeRow> = [
     cell: ({ node, about }) => (
       <>
         <NodeLink node={node} />
-        {about !== '' && <bdi class="about">{about}</bdi>}
+        {about !== '' && <bdi class="about">{about}<LastKnown /></bdi>}
       </>
     ),
   },

@@ -8,7 +8,7 @@ import { Section } from '../parts/section.tsx';
 import { TextBox } from '../parts/text-box.tsx';
 import { plural, NameList } from '../parts/texts.tsx';
 import { addressOf } from '../state/address.ts';
-import { callApi, type ApiResult } from '../state/api.ts';
+import { callApi, isUnanswered, type ApiResult } from '../state/api.ts';
 import { Drafts } from '../state/drafts.ts';
 import {
   carriedOver,
@@ -146,7 +146,9 @@ const postForm = async (
   const needsReview = preview.ok
     ? hasOtherTargets(seenPreview, preview.value)
     : preview.status === invalidValuesStatus || (preview.reason === 'plan_replaced' && !isRetry);
-  if (action === 'preview' || needsReview) return preview;
+  // After an unanswered preview, it is still certain that nothing has started.
+  const isInOutage = !preview.ok && isUnanswered(preview) && !isRetry;
+  if (action === 'preview' || needsReview || isInOutage) return preview;
   return callApi<{ run: string }>(`${pathOf(plan)}/runs`, {
     body,
     idempotencyKey: `${id} ${action}`,
@@ -245,10 +247,9 @@ function StartForm({
     });
     if (!answer.ok) {
       if (answer.reason === 'plan_replaced') return showNewVersion();
-      const isUnanswered = answer.status === 0 || answer.status >= 500;
-      if (isUnanswered) setUnansweredId(submissionId);
+      if (isUnanswered(answer)) setUnansweredId(submissionId);
       const found = errorsOf(parameters, answer.problems);
-      const hasStartedNothing = action !== 'preview' && !isUnanswered && !isRetry;
+      const hasStartedNothing = action !== 'preview' && !isUnanswered(answer) && !isRetry;
       return showErrors(
         hasStartedNothing && found.others.length > 0
           ? { ...found, others: ['Nothing was started.', ...found.others] }

@@ -39,7 +39,7 @@ export interface ActingViewer {
 }
 
 const timeoutMs = 30_000;
-const noteLengthMax = 500;
+const reasonLengthMax = 500;
 
 /** Rejects if the action failed. With `seenWarnings`, any other warning keeps a run from starting, and a node from being forgotten. */
 export const performAction = async (
@@ -144,7 +144,9 @@ const releaseAction = async (
   context: OperationContext,
   { turn, node, reason: typedReason }: Extract<ActionRequest, { readonly name: 'release' }>,
 ): Promise<string> => {
-  const reason = typedReason.trim().slice(0, noteLengthMax);
+  const reason = typedReason.trim();
+  if (reason.length > reasonLengthMax)
+    throw new Error(`Nothing was done. The reason has ${reason.length} characters, and the limit is ${reasonLengthMax}.`);
   if (reason === '') throw new Error('Enter a reason. It will be visible to everyone.');
   const alreadyReleased = `${node} no longer holds turn ${turn}, so nothing was released.`;
   // `kept` releases the turn only if the node holds it without using it.

@@ -17,6 +17,7 @@ import {
   shownCause,
   type StepView,
 } from '../../../orchestration/plans/model/index.ts';
+import { resumeObstacle } from '../actions/resumable.ts';
 import { failedTargets } from '../views/failed-targets.ts';
 import type { Snapshot } from '../views/snapshot.ts';
 import type { PlansSnapshot, RunState } from '../views/plans-snapshot.ts';
@@ -80,12 +81,13 @@ const subjectAndLink = (
   };
 };
 
-const adviceAfterFailure = ({ facts: { run } }: RunState, onlyMissedWindow: boolean): string => {
+const adviceAfterFailure = ({ facts: { run } }: RunState, onlyMissedWindow: boolean, obstacle: string | undefined): string => {
   // A run without steps records that a schedule could not start its plan.
   if (run.plan.steps.length === 0)
     return 'Correct the plan and add its schedule again with --replace, or fix what the plan depends on. The next run starts automatically.';
   if (run.plan.steps.some(isSigned))
     return 'Fix the cause, then repeat the command with --key. A signed order is valid only once.';
+  if (obstacle !== undefined) return `Fix the cause. The run cannot be resumed, because ${obstacle}.`;
   return onlyMissedWindow
     ? 'Resume the run to finish the remaining work now. If a schedule started it, the next scheduled run will do so.'
     : 'Fix the cause, then resume the run. Work that succeeded is not repeated.';
@@ -119,7 +121,7 @@ const failedRunSymptom = (run: RunState, { offers, ...site }: Inputs): Symptom =
       what: `${adHocNodes ?? run.title} ${outcomeText}`,
       effect: shownCause(run.facts.run.plan, cause),
     },
-    advice: adviceAfterFailure(run, onlyMissedWindow),
+    advice: adviceAfterFailure(run, onlyMissedWindow, resumeObstacle(run, site)),
     actions: () => offers.forPlanRun(run, site),
   };
 };
