@@ -59,10 +59,10 @@ class FakeMachine implements Machine {
     await new Promise(setImmediate);
   }
 
-  openDashboard(profile: string) {
+  openDashboard(profile: string, _advice: string, port = 7470) {
     this.dashboards.push(profile);
     return Promise.resolve({
-      newLink: () => 'http://127.0.0.1:7470/#link=secret',
+      newLink: () => `http://127.0.0.1:${port}/#link=secret`,
       close: () => {
         this.dashboards.pop();
         return Promise.resolve();
@@ -157,6 +157,14 @@ const devUntilReady = async (then: () => void, ...parameters: Parameters<typeof 
 };
 
 describe('dev', () => {
+  test('serves the dashboard on the chosen port, and starts nothing if that is in use', async () => {
+    machine.takenPorts.add(8001);
+    await expect(dev(3, false, { dashboardPort: 8001 })).rejects.toThrow('--dashboard-port');
+    expect(machine.launched).toEqual([]);
+    await devUntilReady(() => interruption.abort(), 3, false, { dashboardPort: 8002 });
+    expect(output).toContain('http://127.0.0.1:8002/');
+  });
+
   test('makes a cluster, runs its servers, says who leads and what to paste, and stops them when interrupted', async () => {
     await devUntilReady(() => interruption.abort());
     expect(machine.launched.map(({ configurationFile }) => configurationFile)).toEqual(

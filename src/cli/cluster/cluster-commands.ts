@@ -113,6 +113,7 @@ interface DevOptions extends LayoutOptions {
   readonly dir: string;
   readonly nodes?: string;
   readonly console?: true;
+  readonly dashboardPort?: string;
 }
 
 const dev = async (environment: CommandEnvironment, options: DevOptions): Promise<void> => {
@@ -121,6 +122,9 @@ const dev = async (environment: CommandEnvironment, options: DevOptions): Promis
     countChosen: options.servers !== undefined,
     console: options.console === true,
     ...(options.nodes !== undefined && { nodes: wholeNumber('--nodes', options.nodes, 2, demoNodesMax) }),
+    ...(options.dashboardPort !== undefined && {
+      dashboardPort: wholeNumber('--dashboard-port', options.dashboardPort, 1, 65_535),
+    }),
   });
 };
 
@@ -158,5 +162,6 @@ export const addClusterCommands = (program: Command, environment: CommandEnviron
       `also run 2 to ${demoNodesMax} demo nodes, and print a rerun and a plan to try on them`,
     )
     .option('--console', 'also run a console, and print login links for two people')
+    .option('--dashboard-port <n>', "the dashboard's port (default: 7470, or a free port if that is in use)")
     .action((options: DevOptions) => dev(environment, options));
 };

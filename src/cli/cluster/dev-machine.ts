@@ -31,7 +31,7 @@ export interface Machine {
   /** Resolves after this time, or when the signal is aborted. */
   pause(ms: number, signal: AbortSignal): Promise<void>;
   /** Serves the dashboard as the owner of this profile. `advice` is a sentence that tells a visitor how to get a new link. */
-  openDashboard(profile: string, advice: string): Promise<OpenedDashboard>;
+  openDashboard(profile: string, advice: string, port: number | undefined): Promise<OpenedDashboard>;
   /** The last non-empty line of a file; undefined if there is none. */
   lastLine(file: string): string | undefined;
 }
@@ -84,6 +84,7 @@ export const thisMachine: Machine = {
   launch: launchWithNodeOptions(process.execArgv),
   isFree,
   pause,
-  openDashboard: (profile, advice) => openDashboard({ profile, advice }),
+  openDashboard: (profile, advice, port) =>
+    openDashboard({ profile, advice, ...(port !== undefined && { port }) }),
   lastLine,
 };

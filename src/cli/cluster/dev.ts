@@ -279,11 +279,13 @@ const openDashboard = async (
   environment: CommandEnvironment,
   machine: Machine,
   directory: string,
+  port: number | undefined,
 ): Promise<OpenedDashboard | undefined> => {
   try {
     return await machine.openDashboard(
       adminProfileOf(directory),
       `Run futurestore dashboard${profileOption(environment.workingDirectory, directory)} for a new link.`,
+      port,
     );
   } catch (error) {
     const why = errorMessage(error);
@@ -298,13 +300,15 @@ export interface DevOptions {
   /** How many demo nodes to run. */
   readonly nodes?: number;
   readonly console?: boolean;
+  /** Absent: the usual port, or another one if that is taken. */
+  readonly dashboardPort?: number;
 }
 
 /** Runs until it is interrupted, then stops all relays and servers. */
 export const runDevelopmentCluster = async (
   environment: CommandEnvironment,
   layout: InitOptions,
-  { countChosen, nodes: nodeCount, console: hasConsole }: DevOptions,
+  { countChosen, nodes: nodeCount, console: hasConsole, dashboardPort }: DevOptions,
   machine: Machine = thisMachine,
 ): Promise<void> => {
   const { directory } = layout;
@@ -320,6 +324,10 @@ export const runDevelopmentCluster = async (
     );
   }
   await refuseIfPortsInUse(environment, machine, directory, servers);
+  if (dashboardPort !== undefined && !(await machine.isFree({ host: '127.0.0.1', port: dashboardPort })))
+    throw new Error(
+      `port ${dashboardPort} is in use: choose another with --dashboard-port, or omit the option`,
+    );
   const socketDirectory = mkdtempSync(join(tmpdir(), 'futurestore-dev-'));
   let running: readonly RunningServer[] = [];
   let nodes: readonly RunningNode[] = [];
@@ -353,7 +361,7 @@ export const runDevelopmentCluster = async (
       if (!interruption.aborted) await startDemoReruns(environment, nodes, profile);
     }
     if (status !== undefined && !interruption.aborted) {
-      dashboard = await openDashboard(environment, machine, directory);
+      dashboard = await openDashboard(environment, machine, directory, dashboardPort);
       const dashboardLink = dashboard === undefined ? '' : `\nDashboard:\n  ${dashboard.newLink()}\n`;
       const consoleLinks = await devConsole?.start(environment, demo?.publishedPlan, interruption);
       printSummary(environment, directory, running, status, dashboardLink + (consoleLinks ?? ''), demo);
