@@ -1,9 +1,9 @@
 /** Inline elements: names, keys, times and links. User-supplied names never change the direction of the surrounding text. */
 import type { ComponentChildren, JSX } from 'preact';
-import { dayMs } from '../../../lib/values/index.ts';
 import type { NameSample, Topic } from '../../models/index.ts';
 import { addressOf, type Route } from '../state/address.ts';
 import { spanText } from '../state/spans.ts';
+import { timestampText } from '../state/timestamps.ts';
 import { useMayUse, useTimedText } from './context.ts';
 
 /** A key may be broken after each of its slashes, and is copied without the breaks. */
@@ -44,21 +44,9 @@ export const FutureLink = ({ futureKey }: { readonly futureKey: string }): JSX.E
 
 const fullTime = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
 
-/** The page is in English, and so are its times. */
-const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' });
-const weekday = new Intl.DateTimeFormat('en-GB', { weekday: 'short' });
-const date = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' });
-
-/** The shortest form that is unambiguous next to `besideMs`: '02:41', 'Mon 02:41' or '14 Dec 02:41'. */
-const timestampText = (atMs: number, besideMs: number): string => {
-  const time = clock.format(atMs);
-  if (date.format(atMs) === date.format(besideMs)) return time;
-  return `${(Math.abs(besideMs - atMs) < 6 * dayMs ? weekday : date).format(atMs)} ${time}`;
-};
-
 interface TimestampProps {
   readonly atMs: number;
-  /** The reference time, which decides whether the day is shown. Default: now. */
+  /** The reference time, which decides whether the day and the year are shown. Default: now. */
   readonly besideMs?: number;
 }
 
