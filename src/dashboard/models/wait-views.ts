@@ -3,9 +3,9 @@ import type { Action, NameSample, Rows } from './parts.ts';
 
 export interface MissingKey {
   readonly id: string;
-  /** The awaited key, or the awaited pattern and how many of its keys are needed. */
+  /** The awaited key or turn, or the awaited pattern and how many of its keys are needed. */
   readonly what: string;
-  /** Absent for a pattern. */
+  /** The key whose page explains the wait. Absent for a pattern. */
   readonly key?: string;
   /** A sentence that explains why there is no value. */
   readonly story: string;
@@ -47,11 +47,15 @@ export interface ChainLink {
   readonly publishedBy?: string;
   /** Where in its manifest `who` is blocked, waiting for the next link's key. */
   readonly waitsAt?: string;
+  /** The key is resolved when its node gets this turn. */
+  readonly turn?: string;
 }
 
 export interface WaitView {
   readonly kind: 'wait';
   readonly key: string;
+  /** The turn that the key grants. `waiters` are then those of all nodes that are queued for it. */
+  readonly turn?: string;
   /** Why the key has no value. Absent: it has one. */
   readonly story?: string;
   readonly advice?: string;

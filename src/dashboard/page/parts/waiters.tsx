@@ -34,12 +34,14 @@ const columns: Columns<Waiter> = [
 
 interface WaitersProps {
   readonly waiters: Rows<Waiter>;
+  /** What they wait for. */
+  readonly subject?: 'key' | 'turn';
   readonly onWindowChange: (window: RowRange) => void;
 }
 
-export const Waiters = ({ waiters, onWindowChange }: WaitersProps): JSX.Element => (
+export const Waiters = ({ waiters, subject = 'key', onWindowChange }: WaitersProps): JSX.Element => (
   <section>
-    <h2>{waiters.total === 0 ? 'No waits for this key' : `${plural(waiters.total, 'wait')} for this key`}</h2>
+    <h2>{`${waiters.total === 0 ? 'No waits' : plural(waiters.total, 'wait')} for this ${subject}`}</h2>
     {waiters.total > 0 && (
       <LongTable list={waiters} label="Waits" onWindowChange={onWindowChange} columns={columns} />
     )}

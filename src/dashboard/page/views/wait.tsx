@@ -15,7 +15,7 @@ export function WaitPage({ waitKey }: { readonly waitKey: string }): JSX.Element
   const shown = useTopic({ kind: 'wait', key: waitKey, window: visibleRows });
   return (
     <WhenLoaded shown={shown} title={waitKey}>
-      {({ key, story: whyMissing, advice, isStalled, waiters, actions, chain, closes }) => (
+      {({ key, turn, story: whyMissing, advice, isStalled, waiters, actions, chain, closes }) => (
         <>
           <header class="summary">
             <p class="above">
@@ -33,10 +33,15 @@ export function WaitPage({ waitKey }: { readonly waitKey: string }): JSX.Element
             <p class="ways">
               <Actions actions={actions} />
               <PageLink to={{ kind: 'future', key }}>View this future</PageLink>
+              {turn !== undefined && <PageLink to={{ kind: 'turns' }}>View the turns</PageLink>}
             </p>
           </header>
           <Chain chain={chain} cycleKey={closes} />
-          <Waiters waiters={waiters} onWindowChange={onWindowChange} />
+          <Waiters
+            waiters={waiters}
+            subject={turn === undefined ? 'key' : 'turn'}
+            onWindowChange={onWindowChange}
+          />
         </>
       )}
     </WhenLoaded>
@@ -90,7 +95,13 @@ interface ProducerSentenceProps extends Pick<ChainProps, 'cycleKey'> {
 
 /** Such as 'db1 publishes it with Exec[init], but first waits at File[config] for'. The next link's key then completes the sentence. */
 function ProducerSentence({ link, isLast, cycleKey }: ProducerSentenceProps): JSX.Element {
-  const { who: producer, publishedBy, waitsAt } = link;
+  const { who: producer, publishedBy, waitsAt, turn } = link;
+  if (turn !== undefined)
+    return (
+      <p>
+        It is resolved when the node gets turn <bdi>{turn}</bdi>.
+      </p>
+    );
   if (producer === undefined) return <p>No producer is known for this key.</p>;
   const isWaiting = waitsAt !== undefined;
   const closesCycle = isLast && cycleKey !== undefined;

@@ -5,7 +5,8 @@ import type { FutureUse, NameSample, ShownValue, StatusTone, ViewOf, RowRange } 
 import { catalogUsesOf } from './rerun-inputs.ts';
 import { namesShown } from './rows.ts';
 import type { Snapshot } from './snapshot.ts';
-import { withKeyAsPronoun, waitersOf } from './waits.ts';
+import { waitersOfKey } from './turn-waits.ts';
+import { withKeyAsPronoun, waiterRows } from './waits.ts';
 
 /** Enough to recognise a value. */
 const textLengthMax = 10_000;
@@ -31,7 +32,7 @@ export const futureView = (
   const common = {
     kind: 'future' as const,
     key,
-    waiters: waitersOf(awaitedKey, window),
+    waiters: waiterRows(waitersOfKey(snapshot.waits, key), window),
     uses: usesOf(snapshot, {
       key,
       generation,

@@ -21,6 +21,7 @@ import type {
 import { selectNodesByFilter } from './chosen-nodes.ts';
 import type { Snapshot } from './snapshot.ts';
 import { nameSampleOf, rowsInRange } from './rows.ts';
+import { entryOfKey, keyToExplain, turnGrantedBy } from './turn-waits.ts';
 
 export const waitsView = (
   snapshot: Snapshot,
@@ -51,17 +52,22 @@ const missingKeysMatching = (snapshot: Snapshot, filter: string): readonly Missi
 
 /** Replaces the key with "it", because the heading above the sentence already shows the key. */
 export const withKeyAsPronoun = (explanation: string, key: string): string => {
+  // The explanation of a queue starts with the turn's name instead, which must keep its case.
+  const turn = turnGrantedBy(key);
+  if (turn !== undefined && explanation.startsWith(`${turn}: `)) return `Queued for turn ${explanation}`;
   const text = explanation.replace(key, () => 'it');
   return text.charAt(0).toUpperCase() + text.slice(1);
 };
 
-const missingRow = ({ key, explanation, isStalled, waiters }: MissingKey): MissingRow => {
+const missingRow = (missing: MissingKey): MissingRow => {
+  const { key, explanation, isStalled, waiters } = missing;
   const [first] = waiters;
+  const turn = turnGrantedBy(key);
+  const linkedKey = keyToExplain(missing);
   return {
     id: key,
-    what: key,
-    // Only a wait for sets of keys has a key to link to. In other waits, `key` describes a pattern.
-    ...(first?.wait.kind === 'sets' && { key }),
+    what: turn === undefined ? key : `Turn ${turn}`,
+    ...(linkedKey !== undefined && { key: linkedKey }),
     story: withKeyAsPronoun(explanation, key),
     isStalled,
     sinceMs: first?.sinceMs ?? 0,
@@ -75,28 +81,31 @@ export const waitView = (
 ): ViewOf<'wait'> => {
   const { diagnosis, text: diagnosisText } = waits.explainKey(key);
   // Undefined if no client waits for the key.
-  const missing = waits.byKey.get(key);
+  const missing = entryOfKey(waits, key);
+  const turn = turnGrantedBy(key);
   // With `delays`, the root cause is about another key, at the end of the chain.
   const isResolved = diagnosis.rootCause.kind === 'resolved' && diagnosis.delays.length === 0;
-  const explanation =
-    missing === undefined
-      ? { story: withKeyAsPronoun(diagnosisText, key) }
-      : { story: withKeyAsPronoun(missing.explanation, key), advice: missing.advice };
+  const explanation = {
+    // A turn's entry explains only the wait of one of its nodes.
+    story: withKeyAsPronoun(missing?.key === key ? missing.explanation : diagnosisText, key),
+    ...(missing && { advice: missing.advice }),
+  };
   // `states` has only the keys that the viewer could read.
   const maySee = (chainKey: string): boolean => facts.waits.states.has(chainKey);
   return {
     kind: 'wait',
     key,
+    ...(turn !== undefined && { turn }),
     ...(!isResolved && explanation),
     isStalled: missing?.isStalled === true,
     ...chainOf(diagnosis, maySee),
-    waiters: waitersOf(missing, window),
+    waiters: waiterRows(missing?.waiters ?? [], window),
     actions: [],
   };
 };
 
-export const waitersOf = (missing: MissingKey | undefined, window: RowRange): Rows<Waiter> =>
-  rowsInRange(missing?.waiters ?? [], window, (waiter, rowIndex) => waiterRow(waiter, rowIndex));
+export const waiterRows = (waiters: readonly JudgedWaiter[], window: RowRange): Rows<Waiter> =>
+  rowsInRange(waiters, window, (waiter, rowIndex) => waiterRow(waiter, rowIndex));
 
 const waiterRow = (
   { principal, wait, run, open, sinceMs, isStalled, record, index }: JudgedWaiter,
@@ -152,6 +161,7 @@ const chainOf = (
   }
   if (rootCause.kind === 'deadlock') return { chain, closes: key };
   if ('producer' in rootCause) chain.push({ id: key, key, who: principalDisplayName(rootCause.producer) });
+  else if (rootCause.kind === 'turn') chain.push({ id: key, key, turn: rootCause.waiter.turn });
   else chain.push({ id: key, key });
   return { chain };
 };
