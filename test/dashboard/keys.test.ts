@@ -90,12 +90,12 @@ describe('a page of keys', () => {
 
   test('has all its keys despite large values, of which it loads only the first', async () => {
     for (const name of ['a', 'b', 'c']) await rig.admin.resolve(`large/${name}`, 'x'.repeat(300_000));
-    expect(await valuesShown('large')).toMatchObject([{ kind: 'text' }, undefined, undefined]);
+    expect(await valuesShown('large/*')).toMatchObject([{ kind: 'text' }, undefined, undefined]);
   });
 
   test('explains an invalid filter', async () => {
-    const { problems } = await readKeyPage(rig.admin, { filter: 'a//b', after: '' }, undefined);
-    expect(problems).toEqual([expect.stringContaining('"a//b" has an empty segment')]);
+    const { note } = await readKeyPage(rig.admin, { filter: 'a?b', after: '' }, undefined);
+    expect(note).toContain('No key can contain "?"');
   });
 });
 

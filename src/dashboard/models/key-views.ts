@@ -30,6 +30,12 @@ export interface KeysView {
   readonly keys: readonly KeyRow[];
   /** Where the next page starts. Absent on the last one. */
   readonly next?: string;
+  /** How many keys a search has compared so far. Absent unless one is in progress. */
+  readonly searchedCount?: number;
+  /** Every key was checked against the filter, so there are no other matches. */
+  readonly isComplete: boolean;
+  /** Why the filter may match nothing. */
+  readonly note?: string;
   /** Warnings about data that could not be read. */
   readonly unseen: readonly string[];
 }

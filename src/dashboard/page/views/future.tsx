@@ -47,6 +47,9 @@ export function FuturePage({ futureKey }: { readonly futureKey: string }): JSX.E
               <PageLink to={{ kind: 'keys', filter: view.key.replace(/[^/]*$/, '**') }}>
                 Other keys in this folder
               </PageLink>
+              {view.state === 'absent' && (
+                <PageLink to={{ kind: 'keys', filter: view.key }}>Keys that contain this name</PageLink>
+              )}
               {view.story !== undefined && (
                 <PageLink to={{ kind: 'wait', key: view.key }}>Trace the cause</PageLink>
               )}

@@ -7,7 +7,7 @@ import { Filter } from '../parts/filter.tsx';
 import { Empty, Heading, MissingDataNotice, WhenLoaded } from '../parts/notices.tsx';
 import { Status } from '../parts/signs.tsx';
 import { Table, type Columns } from '../parts/table.tsx';
-import { Elapsed, FutureLink, NameList, PageLink } from '../parts/texts.tsx';
+import { Elapsed, FutureLink, NameList, PageLink, plural } from '../parts/texts.tsx';
 import { addressOf } from '../state/address.ts';
 
 const tabs = [
@@ -77,6 +77,11 @@ const columns: Columns<KeyRow> = [
   { title: 'Age', kind: 'time', cell: ({ changedAtMs }) => <Elapsed sinceMs={changedAtMs} /> },
 ];
 
+const emptyTitle = (isComplete: boolean, after: string): string => {
+  if (!isComplete) return 'No match among the keys that could be checked';
+  return after === '' ? 'No keys found' : 'No more keys';
+};
+
 export function KeysPage({
   filter,
   after,
@@ -89,19 +94,24 @@ export function KeysPage({
   }, [after]);
   return (
     <WhenLoaded shown={useTopic({ kind: 'keys', filter, after })} title="Keys">
-      {({ keys, next, unseen }) => (
+      {({ keys, next, searchedCount, isComplete, note, unseen }) => (
         <>
           <KeyTabs current={filter === '' ? 'Published values' : 'All keys'} />
           <header class="summary">
             <Heading title="Keys">Keys</Heading>
-            <Filter kind="keys" filter={filter} label="Node, folder, or a pattern such as nodes/*/out/url" />
+            <Filter kind="keys" filter={filter} label="Part of a key, or a pattern such as nodes/*/out/url" />
           </header>
           <MissingDataNotice reasons={unseen} />
-          {keys.length > 0 ? (
-            <Table label="Keys" columns={columns} rows={keys} />
-          ) : (
-            <Empty title={next === undefined ? 'No keys found' : 'No keys found so far'}>
+          {searchedCount !== undefined && (
+            <p class="note" role="status">
+              Searching: {plural(searchedCount, 'key')} checked so far…
+            </p>
+          )}
+          {keys.length > 0 && <Table label="Keys" columns={columns} rows={keys} />}
+          {keys.length === 0 && searchedCount === undefined && (
+            <Empty title={emptyTitle(isComplete, after)}>
               {filter === '' && <p>This tab lists the keys below nodes/*/out and shared.</p>}
+              {note !== undefined && <p>{note}</p>}
             </Empty>
           )}
           <p class="ways rest">

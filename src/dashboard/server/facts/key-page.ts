@@ -2,15 +2,21 @@
 import type { Future } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { ifAllowed, type StoreReader } from '../../../orchestration/operations/index.ts';
+import { limits } from '../../../protocol/index.ts';
 import { nodeValuesPattern } from '../../../protocol/keys/index.ts';
 import {
   patternIntersection,
   contains,
-  isSegment,
   overlaps,
   parsePattern,
   type Pattern,
 } from '../../../protocol/scopes/index.ts';
+import { KeySearch } from './key-search.ts';
+
+interface KeysWanted {
+  readonly filter: string;
+  readonly after: string;
+}
 
 export interface KeyPage {
   readonly futures: readonly Future[];
@@ -18,21 +24,23 @@ export interface KeyPage {
   readonly next?: string;
   /** Why keys may be missing. */
   readonly problems: readonly string[];
+  /** How many keys a search has compared so far. Absent unless one is in progress. */
+  readonly searchedCount?: number;
+  /** Why the filter may match nothing. */
+  readonly note?: string;
 }
 
 const keysPerPage = 100;
 /** How many patterns are listed for one page. Each needs its own request. */
 const listsMax = 16;
+/** How many of the keys that a search has found are read at once. Each can have a value of 1 MiB. */
+const readsAtOnce = 10;
 const timeoutMs = 10_000;
 
-/** The patterns to search for a filter. Without a wildcard, a filter can be a key, a folder or a node's name, so each is tried. */
-const patternsOf = (filter: string): readonly string[] => {
-  if (filter === '') return [nodeValuesPattern('*'), 'shared/**'];
-  if (filter.includes('*')) return [filter];
-  const patterns = [filter, `${filter}/**`];
-  if (isSegment(filter)) patterns.push(nodeValuesPattern(filter));
-  return patterns;
-};
+const validPatterns = (texts: readonly string[]): readonly Pattern[] =>
+  texts.map((text) => parsePattern(text)).flatMap((parsed) => (parsed.ok ? [parsed.pattern] : []));
+
+const publishedValues = validPatterns([nodeValuesPattern('*'), 'shared/**']);
 
 /** The servers list a pattern only if a single rule allows all of it. Any other pattern is split into its overlaps with the rules. */
 const permittedParts = (wanted: Pattern, allowed: readonly Pattern[] | undefined): readonly string[] => {
@@ -40,20 +48,16 @@ const permittedParts = (wanted: Pattern, allowed: readonly Pattern[] | undefined
   return allowed.filter((rule) => overlaps(rule, wanted)).map((rule) => patternIntersection(rule, wanted));
 };
 
-/** Warnings for the viewer if the permitted patterns do not cover the wanted ones, or are too many to list. */
-const coverageProblems = (wanted: readonly Pattern[], permitted: readonly string[]): string[] => {
-  const problems: string[] = [];
-  const restricted = wanted.filter(({ text }) => !permitted.includes(text));
-  // An exact key is only one guess at what the filter means, so it needs no warning if the other guesses can be listed.
-  const isWildcardRestricted = restricted.some(({ exact }) => !exact);
-  if (permitted.length === 0 || isWildcardRestricted)
-    problems.push('Only the keys that you have permission to list are shown.');
-  if (permitted.length > listsMax)
-    problems.push(
-      `Only ${listsMax} of your ${permitted.length} permitted patterns were listed: narrow the filter.`,
-    );
-  return problems;
-};
+const permittedPartsOfAll = (
+  wanted: readonly Pattern[],
+  allowed: readonly Pattern[] | undefined,
+): readonly string[] => [...new Set(wanted.flatMap((one) => permittedParts(one, allowed)))];
+
+/** A warning for the viewer if the permitted patterns do not cover the wanted ones. */
+const permissionProblems = (wanted: readonly Pattern[], permitted: readonly string[]): string[] =>
+  wanted.every(({ text }) => permitted.includes(text))
+    ? []
+    : ['Only the keys that you have permission to list are shown.'];
 
 type ListedPage = Awaited<ReturnType<StoreReader['list']>>;
 
@@ -84,25 +88,18 @@ const mergePages = (pages: readonly ListedPage[]): Omit<KeyPage, 'problems'> => 
   return next === undefined ? { futures } : { futures, next };
 };
 
-/** `allowed`: the patterns that the viewer may list, if they are known. Errors are returned as problems. */
-export const readKeyPage = async (
+const listPatterns = async (
   reader: Pick<StoreReader, 'list'>,
-  { filter, after }: { readonly filter: string; readonly after: string },
+  wanted: readonly Pattern[],
+  after: string,
   allowed: readonly Pattern[] | undefined,
 ): Promise<KeyPage> => {
-  const parsed = patternsOf(filter.replace(/\/$/, '')).map((text) => parsePattern(text));
-  // The first pattern is the filter as it was typed. The others are derived from it, and are dropped if they are invalid.
-  const [asTyped] = parsed;
-  if (asTyped?.ok === false)
-    return {
-      futures: [],
-      problems: [
-        `"${filter}" ${asTyped.problem}. Enter a key, a folder, or a pattern such as nodes/*/out/url.`,
-      ],
-    };
-  const wanted = parsed.flatMap((one) => (one.ok ? [one.pattern] : []));
-  const permitted = [...new Set(wanted.flatMap((one) => permittedParts(one, allowed)))];
-  const problems = coverageProblems(wanted, permitted);
+  const permitted = permittedPartsOfAll(wanted, allowed);
+  const problems = permissionProblems(wanted, permitted);
+  if (permitted.length > listsMax)
+    problems.push(
+      `Only ${listsMax} of your ${permitted.length} permitted patterns were listed: narrow the filter.`,
+    );
   const pages = await Promise.all(
     permitted.slice(0, listsMax).map(async (pattern) => {
       try {
@@ -118,4 +115,74 @@ export const readKeyPage = async (
   );
   const mergedPage = mergePages(pages.filter((page) => page !== undefined));
   return { ...mergedPage, problems: problems.toSorted() };
+};
+
+/** The current futures of these keys, if they still exist. As on a server's page, large values end the reading of values. */
+const readFutures = async (
+  reader: Pick<StoreReader, 'list'>,
+  keys: readonly string[],
+): Promise<readonly Future[]> => {
+  const futures: Future[] = [];
+  for (let at = 0; at < keys.length; at += readsAtOnce) {
+    const valueBytes = futures.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+    const options = { values: valueBytes < limits.listPageBytesMax, timeoutMs };
+    const pages = await Promise.all(
+      keys.slice(at, at + readsAtOnce).map((key) => ifAllowed(reader.list(key, options))),
+    );
+    futures.push(...pages.flatMap((page) => page?.futures ?? []));
+  }
+  return futures;
+};
+
+const searchText = async (
+  reader: Pick<StoreReader, 'list'>,
+  { filter, after }: KeysWanted,
+  allowed: readonly Pattern[] | undefined,
+  search: KeySearch,
+): Promise<KeyPage> => {
+  const everything = validPatterns(['**']);
+  // The text is often a key, a folder or a node. Scanning those first shows their keys at once, however large the store is.
+  const name = filter.replace(/\/$/, '');
+  const likely = name.includes('*') ? [] : validPatterns([name, `${name}/**`, nodeValuesPattern(name)]);
+  const patterns = permittedPartsOfAll([...likely, ...everything], allowed);
+  const problems = permissionProblems(everything, patterns);
+  try {
+    const fallbacks = permittedPartsOfAll(publishedValues, allowed);
+    // One more key shows whether there is a next page.
+    const query = { text: filter, patterns, fallbacks, after, keysMax: keysPerPage + 1, timeoutMs };
+    const { keys, denied, searchedCount } = await search.step(reader, query);
+    const futures = await readFutures(reader, keys.slice(0, keysPerPage));
+    problems.push(
+      ...denied.map((pattern) => `Not all of ${pattern} was searched: you may not list some of its keys.`),
+    );
+    if (searchedCount !== undefined) return { futures, problems, searchedCount };
+    const next = keys.length > keysPerPage ? keys[keysPerPage - 1] : undefined;
+    return { futures, problems, ...(next !== undefined && { next }) };
+  } catch (error) {
+    return { futures: [], problems: [...problems, `Cannot search the keys: ${errorMessage(error)}`] };
+  }
+};
+
+/**
+ * A filter is a pattern if it is a valid one with a wildcard. Any other filter is a part of a key. Errors are returned as problems.
+ *
+ * `allowed`: the patterns that the viewer may list, if they are known. Pass the same `search` again to continue it.
+ */
+export const readKeyPage = async (
+  reader: Pick<StoreReader, 'list'>,
+  wanted: KeysWanted,
+  allowed: readonly Pattern[] | undefined,
+  search = new KeySearch(),
+): Promise<KeyPage> => {
+  const { filter, after } = wanted;
+  if (filter === '') return listPatterns(reader, publishedValues, after, allowed);
+  const [pattern] = validPatterns([filter]);
+  if (pattern?.exact === false) {
+    const note = 'A pattern must match the whole key, and each * in it stands for one segment.';
+    return { ...(await listPatterns(reader, [pattern], after, allowed)), note };
+  }
+  const [foreign] = /[^\w.~@:=/*-]/u.exec(filter) ?? [];
+  if (foreign === undefined) return searchText(reader, wanted, allowed, search);
+  const note = `No key can contain "${foreign}": keys have only A-Z a-z 0-9 . _ ~ @ : = - and /.`;
+  return { futures: [], problems: [], note };
 };

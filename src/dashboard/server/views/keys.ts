@@ -5,13 +5,14 @@ import type { KeyPage } from '../facts/key-page.ts';
 import { shownValue, stateTones, useCountsOf, usesByKey } from './future.ts';
 import { nameSampleOf } from './rows.ts';
 import type { Snapshot } from './snapshot.ts';
+import { waitersOfKey } from './turn-waits.ts';
 
 /** The key's own page has more. */
 const valueLengthMax = 80;
 
 export const keysView = (
   { facts, nodes, waits }: Snapshot,
-  { futures, next, problems }: KeyPage,
+  { futures, next, problems, searchedCount, note }: KeyPage,
 ): ViewOf<'keys'> => {
   const listed = new Set(futures.map(({ key }) => key));
   const allUses = usesByKey(nodes, (key) => listed.has(key));
@@ -31,11 +32,14 @@ export const keysView = (
         changedAtMs: future.changedAtMs,
         ...useCountsOf(facts, future, allUses.get(key) ?? []),
         waiters: nameSampleOf(
-          waits.byKey.get(key)?.waiters.map(({ principal }) => principalDisplayName(principal)) ?? [],
+          waitersOfKey(waits, key).map(({ principal }) => principalDisplayName(principal)),
         ),
       };
     }),
     ...(next !== undefined && { next }),
+    ...(searchedCount !== undefined && { searchedCount }),
+    isComplete: next === undefined && searchedCount === undefined && problems.length === 0,
+    ...(note !== undefined && { note }),
     // Warnings about data that could not be read.
     unseen: [...problems, ...facts.missingDataWarnings],
   };
