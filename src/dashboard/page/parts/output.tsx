@@ -192,7 +192,7 @@ function Group({ of, group, pattern, choose }: GroupProps): JSX.Element {
         <p class="note">{whyEmpty}</p>
       )}
       {isTruncated && choose === undefined && (
-        <p class="note">Only the last lines are shown. The run’s “Download log” saves all that was kept.</p>
+        <p class="note">Only the end is shown. The run’s “Download log” saves all that was kept.</p>
       )}
       {isTruncated && choose !== undefined && (
         <p>

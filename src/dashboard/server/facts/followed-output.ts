@@ -3,11 +3,10 @@ import { createHash } from 'node:crypto';
 import { FuturestoreError } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { OutputReader, type OutputClient } from '../../../orchestration/outputs/index.ts';
-import type { PrintedLine } from '../../models/index.ts';
-import { appendLines } from './printed-lines.ts';
+import { appendLines, type KeptLine } from './printed-lines.ts';
 
 export interface OrderOutput {
-  readonly lines: readonly PrintedLine[];
+  readonly lines: readonly KeptLine[];
   /** Earlier lines were dropped. */
   readonly isTruncated: boolean;
   /** Some of the output was never read, so the lines' numbers are unknown. */

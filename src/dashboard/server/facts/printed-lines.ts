@@ -2,7 +2,13 @@
 import { printedLine } from '../../../orchestration/outputs/index.ts';
 import type { PrintedLine, StyledText } from '../../models/index.ts';
 
-const lineLengthMax = 1000;
+export interface KeptLine extends PrintedLine {
+  /** The line's start was dropped. */
+  readonly isCut?: true;
+}
+
+/** Lines are kept whole. To limit their memory, a limit on their number also limits their total length, to this much for each. */
+const charactersPerLine = 1000;
 
 interface Style {
   readonly colour: string;
@@ -59,12 +65,23 @@ const styleOfLevel = (text: string): string | undefined => {
 /** The style at the end of the last line of each call of `appendLines`. */
 const endStyles = new WeakMap<PrintedLine, Style>();
 
-/** Appends complete lines, and keeps the last `linesMax`. */
+/** The last lines that fit into the limit. If not even the last one fits, its end. */
+export const lastLines = (lines: readonly KeptLine[], linesMax: number): readonly KeptLine[] => {
+  const lengthMax = linesMax * charactersPerLine;
+  const last = lines.at(-1);
+  if (last !== undefined && last.text.length > lengthMax)
+    return [{ id: last.id, text: `…${last.text.slice(1 - lengthMax).toWellFormed()}`, isCut: true }];
+  const latest = lines.slice(-linesMax);
+  let length = 0;
+  return latest.slice(latest.findLastIndex(({ text }) => (length += text.length) > lengthMax) + 1);
+};
+
+/** Appends complete lines, and keeps the last that fit into `linesMax`. */
 export const appendLines = (
-  before: readonly PrintedLine[],
+  before: readonly KeptLine[],
   texts: readonly string[],
   linesMax: number,
-): readonly PrintedLine[] => {
+): readonly KeptLine[] => {
   const last = before.at(-1);
   const kept = texts.slice(-linesMax);
   const firstId = (last?.id ?? -1) + 1 + texts.length - kept.length;
@@ -75,18 +92,18 @@ export const appendLines = (
     const hasStyle = style !== plain || printed.includes('\u001b');
     const { parts, end } = hasStyle ? styledParts(printed, style) : { parts: [], end: plain };
     style = end;
-    if (text.length > lineLengthMax) return { id, text: `${text.slice(0, lineLengthMax)}…` };
     // The parts differ from the text if a colour sequence lies inside another control sequence.
     if (parts.some((part) => part.style !== '') && parts.map((part) => part.text).join('') === text)
       return { id, text, parts };
     const levelStyle = styleOfLevel(text);
     return levelStyle === undefined ? { id, text } : { id, text, parts: [{ text, style: levelStyle }] };
   });
-  const newLast = lines.at(-1);
+  const result = lastLines([...before, ...lines], linesMax);
+  const newLast = result.at(-1);
   if (newLast !== undefined) endStyles.set(newLast, style);
-  return [...before, ...lines].slice(-linesMax);
+  return result;
 };
 
 /** The last lines of a whole text. */
-export const linesOf = (text: string, linesMax: number): readonly PrintedLine[] =>
+export const linesOf = (text: string, linesMax: number): readonly KeptLine[] =>
   appendLines([], text === '' ? [] : text.replace(/\n$/, '').split('\n'), linesMax);

@@ -8,6 +8,7 @@ import {
 } from '../../../orchestration/plans/model/index.ts';
 import type { NodeOutputGroup, OutputExpansion, StatusTone, Topic, ViewOf } from '../../models/index.ts';
 import type { ArchivedRun, FollowedArchive } from '../facts/followed-archive.ts';
+import { lastLines } from '../facts/printed-lines.ts';
 import type { Snapshot } from './snapshot.ts';
 import { archivedRunOf, runStateOf, toneOfWorkStatus, type RunState } from './plans-snapshot.ts';
 import { nameSampleOf } from './rows.ts';
@@ -164,7 +165,7 @@ const completed = (group: Group, sources: OutputSources): Group => {
 const groupView = ({ nodes, firstTarget, output }: Group, linesMax: number): NodeOutputGroup => {
   const { node, status, exitCode = 0 } = firstTarget;
   const { title, note, problem } = output;
-  const lines = output.lines.slice(-linesMax);
+  const lines = lastLines(output.lines, linesMax);
   const placeholder = problem ?? note ?? (output.isFinished ? 'No output.' : 'No output yet.');
   return {
     id: title === undefined ? node : `${node}, ${title}`,
@@ -175,7 +176,7 @@ const groupView = ({ nodes, firstTarget, output }: Group, linesMax: number): Nod
     lines,
     isNumbered: output.hasGap !== true,
     ...(lines.length === 0 ? { none: placeholder } : note !== undefined && { note }),
-    isTruncated: output.isTruncated || lines.length < output.lines.length,
+    isTruncated: output.isTruncated || lines.length < output.lines.length || lines[0]?.isCut === true,
   };
 };
 
