@@ -105,7 +105,7 @@ function Summary({
         {counts.map(({ status, tone, count }) => (
           <li key={status}>
             <Status sign={tone}>
-              {count.toLocaleString('en')} {status}
+              {plural(count, status, status === 'needs attention' ? 'need attention' : status)}
             </Status>
           </li>
         ))}

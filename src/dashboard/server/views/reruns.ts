@@ -39,16 +39,20 @@ const statusOf = ({ status, code, needsAttention }: NodeReport): Status => {
   return code === 'paused' ? 'paused' : status;
 };
 
-const rerunRow = ({ offers }: Pick<Inputs, 'offers'>, report: NodeReport): RerunRow => {
-  const { node, code, detail, run, reason = '', outdatedSinceMs, pausedBy, needsAttention } = report;
-  const status = statusOf(report);
+const detailOf = ({ code, detail, run, pausedBy }: NodeReport): string => {
   // A pause is a node's status only while it holds a rerun back.
   const pause = pausedBy !== undefined && code !== 'paused' ? `paused by ${pausedBy}` : '';
+  return [code === 'report' || run !== undefined ? '' : detail, pause].filter(Boolean).join('; ');
+};
+
+const rerunRow = ({ offers }: Pick<Inputs, 'offers'>, report: NodeReport): RerunRow => {
+  const { node, run, reason = '', outdatedSinceMs, pausedBy, needsAttention } = report;
+  const status = statusOf(report);
   return {
     id: node,
     tone: tones[status],
     status,
-    detail: [code === 'report' || run !== undefined ? '' : detail, pause].filter(Boolean).join('; '),
+    detail: detailOf(report),
     reason,
     ...(run !== undefined && { run }),
     ...(outdatedSinceMs !== undefined && { outdatedSinceMs }),
@@ -96,12 +100,13 @@ const missedView = (changes: readonly MissedChange[]): NonNullable<ViewOf<'rerun
   };
 };
 
+/** Searches what the node's row shows, and its inputs. */
 const matchesFilter = (report: NodeReport, filter: string): boolean =>
   filter === '' ||
   [
     report.node,
     statusOf(report),
-    report.detail,
+    detailOf(report),
     report.reason ?? '',
     ...report.inputs.map(({ name }) => name),
   ].some((text) => text.toLowerCase().includes(filter));
