@@ -7,10 +7,12 @@
 import { pipeline } from 'node:stream/promises';
 import * as v from 'valibot';
 import { historyStatuses } from '../../dashboard/index.ts';
-import { ifAllowed, openQuestions, OrchestrationError } from '../../orchestration/operations/index.ts';
+import { principalDisplayName } from '../../orchestration/waits/index.ts';
+import { decodedName } from '../../protocol/scopes/index.ts';
 import type { HistoryDetails, HistoryEntry } from '../history/entries.ts';
 import type { History } from '../history/history.ts';
 import { HistoryQueryError } from '../history/search.ts';
+import { waitsOf, type RunWaits } from '../history/run-waits.ts';
 import { HttpError } from '../http/problems.ts';
 import { jsonEndpoint, streamEndpoint, type Caller, type Endpoint } from './endpoint.ts';
 import { iteration, described, instant, name, optionalText, text, texts, time } from './fields.ts';
@@ -50,8 +52,10 @@ const entry = {
   title: text,
   status: v.picklist(historyStatuses),
   awaitsApproval: v.optional(described(v.boolean(), 'The status is running, and a step waits for approval.')),
+  waitsForRun: v.optional(described(text, 'The status is running, but the run is queued behind this one.')),
   startedAtMs: time,
   startedBy: optionalText,
+  startedByName: v.optional(described(text, 'The name in startedBy, without its realm.')),
   triggeredBy: optionalText,
   endedAtMs: v.optional(time),
   cause: optionalText,
@@ -100,27 +104,17 @@ const orNotFound = <Found>(value: Found | undefined, what: string): Found => {
   throw new HttpError(404, `the history has no ${what} that is visible to you`);
 };
 
-/**
- * Adds `awaitsApproval` to a run that has asked for approval. It asks the servers: events do not show whether enough people have approved.
- */
-const withApproval = async <Entry extends HistoryEntry>(
-  { context }: Caller,
+const entryJson = async <Entry extends HistoryEntry>(
+  person: Caller,
   found: Entry,
-): Promise<Entry & { readonly awaitsApproval?: true }> => {
-  const { plan, run, status, actions } = found;
-  if (run === undefined || status !== 'running' || !actions.some(({ kind }) => kind === 'asked'))
-    return found;
-  try {
-    const questions = (await ifAllowed(openQuestions(context, { plan, run }))) ?? [];
-    return questions.length > 0 ? { ...found, awaitsApproval: true } : found;
-  } catch (error) {
-    if (error instanceof OrchestrationError && error.reason === 'not_found') return found;
-    throw error;
-  }
-};
+): Promise<Entry & RunWaits & { readonly startedByName?: string }> => ({
+  ...found,
+  ...(found.startedBy !== undefined && { startedByName: decodedName(principalDisplayName(found.startedBy)) }),
+  ...(await waitsOf(person.context, found)),
+});
 
 const detailsJson = async (history: History, person: Caller, found: HistoryDetails) => ({
-  ...(await withApproval(person, found)),
+  ...(await entryJson(person, found)),
   outputNote: await history.outputNote(found),
 });
 
@@ -165,7 +159,7 @@ export const historyEndpoints = (history: History | undefined): readonly Endpoin
         withHistory(async (archive) => {
           const search = { ...query, limit, ...(after !== undefined && { after }) };
           const { entries, ...rest } = await archive.search(await person.scope(), search);
-          return { items: await Promise.all(entries.map((found) => withApproval(person, found))), ...rest };
+          return { items: await Promise.all(entries.map((found) => entryJson(person, found))), ...rest };
         }),
     ),
     streamEndpoint(

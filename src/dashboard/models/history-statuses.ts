@@ -1,3 +1,5 @@
+/** The statuses of runs, as they are stored and as pages show them. */
+
 /** The statuses in a console's history, by which its page can filter. */
 export const historyStatuses = [
   'running',
@@ -12,3 +14,11 @@ export const historyStatuses = [
   'published',
   'withdrawn',
 ] as const;
+
+const statusTexts = new Map([
+  ['timed_out', 'timed out'],
+  ['done_earlier', 'done earlier'],
+]);
+
+/** A stored status in words. Any other text stays as it is, because it can contain a name. */
+export const statusText = (status: string): string => statusTexts.get(status) ?? status;

@@ -6,7 +6,13 @@
 import { createContext } from 'preact';
 import type { CSSProperties, JSX } from 'preact';
 import { useContext, useRef } from 'preact/hooks';
-import type { PlanRunView, StepRow, TargetRow, RowRange } from '../../models/index.ts';
+import {
+  statusText,
+  type PlanRunView,
+  type StepRow,
+  type TargetRow,
+  type RowRange,
+} from '../../models/index.ts';
 import { barOf, upcomingBar, timeAxisOf, type Bar, type TimeAxis } from '../state/time-axis.ts';
 import { useNowMs } from './context.ts';
 import { LongList } from './long-list.tsx';
@@ -160,7 +166,7 @@ const Counts = ({ step: { name, counts } }: { readonly step: StepRow }): JSX.Ele
     {counts.map(({ status, tone, count }) => (
       <li key={status}>
         <Status sign={tone}>
-          {count.toLocaleString('en')} {status}
+          {count.toLocaleString('en')} {statusText(status)}
         </Status>
       </li>
     ))}
@@ -179,7 +185,7 @@ function Target({ target }: { readonly target: TargetRow }): JSX.Element {
           <NodeLink node={node} />
         </span>
         <span class="note">
-          {status}
+          {statusText(status)}
           {attempt > 1 && `, attempt ${attempt}`}
         </span>
         {steps !== undefined && (

@@ -1,7 +1,9 @@
 /** The History page: search and export the runs that a console has archived. */
 import type { JSX } from 'preact';
-import { awaitingApproval, historyStatuses, type StatusTone } from '../../models/index.ts';
+import { useState } from 'preact/hooks';
+import { awaitingApproval, historyStatuses, statusText, type StatusTone } from '../../models/index.ts';
 import { WhenFetched, PagedTable, useApiResult, type ResultPage } from '../parts/answers.tsx';
+import { useConnections } from '../parts/context.ts';
 import { Empty, Heading, MissingDataNotice } from '../parts/notices.tsx';
 import { PlanTabs } from '../parts/plan-tabs.tsx';
 import { Status } from '../parts/signs.tsx';
@@ -24,8 +26,9 @@ interface HistoryEntry {
   readonly title: string;
   readonly status: string;
   readonly awaitsApproval?: boolean;
+  readonly waitsForRun?: string;
   readonly startedAtMs: number;
-  readonly startedBy?: string;
+  readonly startedByName?: string;
   readonly triggeredBy?: string;
   readonly cause?: string;
   readonly noop?: boolean;
@@ -47,17 +50,17 @@ const tones = new Map<string, StatusTone>([
   ...['ok', 'changed', 'unchanged', 'published', 'done_earlier'].map((status) => [status, 'good'] as const),
   ...['cancelled', 'skipped', 'unknown', 'withdrawn'].map((status) => [status, 'off'] as const),
   ['running', 'busy'],
+  ['waiting', 'waiting'],
   [awaitingApproval, 'approval'],
 ]);
 
-const toneOf = (status = 'unknown'): StatusTone => tones.get(status) ?? 'bad';
-const statusText = (status = 'unknown'): string => status.replace('_', ' ');
+const statusOf = ({ status, awaitsApproval, waitsForRun, group, reruns }: HistoryEntry): string => {
+  if (awaitsApproval === true) return awaitingApproval;
+  return (group ?? reruns)?.status ?? (waitsForRun === undefined ? status : 'waiting');
+};
 
-const statusOf = ({ status, awaitsApproval, group, reruns }: HistoryEntry): string =>
-  awaitsApproval === true ? awaitingApproval : ((group ?? reruns)?.status ?? status);
-
-const Outcome = ({ status }: { readonly status?: string | undefined }): JSX.Element => (
-  <Status sign={toneOf(status)}>{statusText(status)}</Status>
+const Outcome = ({ status }: { readonly status: string }): JSX.Element => (
+  <Status sign={tones.get(status) ?? 'bad'}>{statusText(status)}</Status>
 );
 
 const titleOf = (
@@ -107,8 +110,8 @@ const columnsFor = (search: HistorySearch): Columns<HistoryEntry> => [
   {
     title: 'By',
     kind: 'short',
-    cell: ({ startedBy = 'unknown', triggeredBy }) => (
-      <bdi>{triggeredBy === undefined ? startedBy : `${startedBy}, for ${triggeredBy}`}</bdi>
+    cell: ({ startedByName: name = 'unknown', triggeredBy }) => (
+      <bdi>{triggeredBy === undefined ? name : `${name}, for ${triggeredBy}`}</bdi>
     ),
   },
   {
@@ -142,17 +145,30 @@ const queryOf = ({ from, until, ...rest }: HistorySearch, more: Readonly<Record<
     ...more,
   }).toString();
 
-const submitSearch = (event: SubmitEvent): void => {
+interface SearchFormProps {
+  readonly search: HistorySearch;
+  /** Called if the same search is submitted again, which does not change the address. */
+  readonly repeat: () => void;
+}
+
+const submitSearch = (event: SubmitEvent, { search, repeat }: SearchFormProps): void => {
   event.preventDefault();
   const fields = new FormData(event.currentTarget as HTMLFormElement);
-  location.hash = addressOf({
+  const address = addressOf({
     kind: 'history',
     search: readHistorySearch((name) => fields.get(name) as string),
   });
+  if (address === addressOf({ kind: 'history', search })) repeat();
+  else location.hash = address;
 };
 
-const SearchForm = ({ search }: { readonly search: HistorySearch }): JSX.Element => (
-  <form class="history-search" role="search" aria-label="History" onSubmit={submitSearch}>
+const SearchForm = ({ search, repeat }: SearchFormProps): JSX.Element => (
+  <form
+    class="history-search"
+    role="search"
+    aria-label="History"
+    onSubmit={(event) => submitSearch(event, { search, repeat })}
+  >
     {nameFields.map(([name, label, example]) => (
       <label key={name} class="filter">
         {label}
@@ -228,20 +244,27 @@ function Results({ search, path, results }: ResultsProps): JSX.Element {
   );
 }
 
+/** Requests the results once, so a new `key` requests them again. */
+const FetchedResults = ({ search, path }: Omit<ResultsProps, 'results'>): JSX.Element => (
+  <WhenFetched answer={useApiResult<SearchResults>(path)}>
+    {(results) => <Results search={search} path={path} results={results} />}
+  </WhenFetched>
+);
+
 export function HistoryPage({ search }: { readonly search: HistorySearch }): JSX.Element {
   const { boltProcess, change, ...searchWithoutGroup } = search;
   const isOfGroup = boltProcess !== undefined || change !== undefined;
   const listOptions = { limit: '50', ...(!isOfGroup && { group: 'all' }) };
   const path = `/history?${queryOf(search, listOptions)}`;
-  const answer = useApiResult<SearchResults>(path);
-  // A local dashboard has no history endpoint.
-  const isLocal = answer?.ok === false && answer.status === 404;
+  const [repeats, setRepeats] = useState(0);
+  // Only a local dashboard has a restart command.
+  const isLocal = useConnections().restartCommand !== '';
   return (
     <>
       <PlanTabs current="history" />
       <header class="summary">
         <Heading title="History">History</Heading>
-        {!isLocal && <SearchForm key={path} search={search} />}
+        {!isLocal && <SearchForm key={path} search={search} repeat={() => setRepeats(repeats + 1)} />}
         {isOfGroup && (
           <p class="note">
             These are{' '}
@@ -255,9 +278,7 @@ export function HistoryPage({ search }: { readonly search: HistorySearch }): JSX
           <p>This dashboard shows the recent runs that the servers have. See futurestore console --help.</p>
         </Empty>
       ) : (
-        <WhenFetched answer={answer}>
-          {(results) => <Results search={search} path={path} results={results} />}
-        </WhenFetched>
+        <FetchedResults key={repeats} search={search} path={path} />
       )}
     </>
   );

@@ -66,11 +66,27 @@ const targetRow = (
   ...(isLoop(step) && { steps: nameInIteration(step.name, node) }),
 });
 
+/** Such as 'approved by ann, bob'. Undefined unless people decided the step: it can time out after too few approvals. */
+const decisionText = (
+  actions: ArchivedRun['actions'],
+  { name, status = 'unknown' }: ArchivedStep,
+): string | undefined => {
+  const ofStep = actions.filter(({ step }) => step === name);
+  // Approvals apply only to the latest request.
+  const answers = ofStep
+    .slice(ofStep.findLastIndex(({ kind }) => kind === 'asked') + 1)
+    .filter(({ kind }) => isDecision(kind));
+  const last = answers.at(-1);
+  if (last?.kind === 'refused') return `refused by ${nameOf(last.by)}`;
+  if (last === undefined || toneOfWorkStatus(status) !== 'good') return undefined;
+  const approvers = new Set(answers.filter(({ kind }) => kind === 'approved').map(({ by }) => by));
+  return `approved by ${[...approvers].map(nameOf).join(', ')}`;
+};
+
 const stepRow = ({ cause: runCause = '', steps, actions }: ArchivedRun, step: ArchivedStep): StepRow => {
   const { name, work, status = 'unknown', cause = '' } = step;
   const targets = step.nodes.map((target) => targetRow(step, target));
   const notable = notableAmong(targets);
-  const answer = actions.findLast((one) => one.step === name && isDecision(one.kind));
   const hasStarted = status !== 'skipped';
   const isQuotedBelow = notable.some(({ reason }) => reason !== '' && cause.endsWith(reason));
   const row: StepRow = {
@@ -78,10 +94,7 @@ const stepRow = ({ cause: runCause = '', steps, actions }: ArchivedRun, step: Ar
     name,
     ...(step.iteration && { isInLoop: true }),
     tone: toneOfWorkStatus(status),
-    status:
-      answer === undefined
-        ? (toleratedText(status, targets) ?? status)
-        : `${answer.kind} by ${nameOf(answer.by)}`,
+    status: decisionText(actions, step) ?? toleratedText(status, targets) ?? status,
     reason: isQuotedBelow && hasStarted ? '' : cause,
     work: targets.length === 0 ? '' : work,
     hasStarted,
