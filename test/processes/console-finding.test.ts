@@ -5,7 +5,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { takeTurn } from '../../src/client/index.ts';
 import { HistoryDatabase } from '../../src/console/history/database.ts';
 import { newRun } from '../../src/console/history/records.ts';
+import { planResultKey } from '../../src/protocol/keys/index.ts';
 import { Api } from '../console/support/api.ts';
+import { runRelay } from '../console/support/relay.ts';
 import { Rig } from '../console/support/rig.ts';
 import { faultsOf } from '../support/accessibility.ts';
 import { chromiumFile } from '../support/chromium.ts';
@@ -93,6 +95,27 @@ describe.skipIf(chromiumFile === undefined)('on a phone', () => {
     await shows('done earlier');
     expect(await text()).not.toMatch(/done_earlier|timed_out/);
     await expectUsable();
+  });
+
+  test('a search of the output scrolls to its match within a long line', async () => {
+    await runRelay(rig, 'db2');
+    await rig.publish(
+      'deploy',
+      JSON.stringify({ steps: [{ name: 'dump', targets: 'db2', command: "seq -s ' ' 20000" }] }),
+    );
+    const dora = await rig.login('dora', ['developers']);
+    const { run } = (await (await Api.of(dora)).call(dora, 'POST /plans/deploy/runs', {})).json;
+    await rig.admin.await(planResultKey('deploy', run));
+    await expect
+      .poll(async () => await (await dora.fetch(`/api/v1/history/runs/deploy/${run}`)).json())
+      .toMatchObject({ status: 'ok' });
+    await page.goto(`${rig.url}/#/plans/deploy/${run}`);
+    await page.getByPlaceholder('Search the log').fill(' 9876 ');
+    const topOf = async (selector: string): Promise<number> =>
+      (await page.locator(selector).boundingBox())?.y ?? NaN;
+    await expect
+      .poll(async () => Math.abs((await topOf('.log mark')) - (await topOf('.log'))))
+      .toBeLessThan(100);
   });
 
   test('the same search finds new runs, and one in the queue is waiting', async () => {

@@ -46,7 +46,7 @@ export function Log({ lines, isNumbered, label, pattern }: LogProps): JSX.Elemen
   // The first match may arrive after the search has started.
   const isFound = lines.some((line) => hasMatch(line, pattern));
   useLayoutEffect(() => {
-    const first = element.current?.querySelector<HTMLElement>('.found');
+    const first = element.current?.querySelector('mark');
     if (first) element.current?.scrollTo(0, first.offsetTop - 2 * first.offsetHeight);
   }, [pattern, isFound]);
   const draw = useCallback((line: PrintedLine) => drawLine(line, isNumbered, pattern), [isNumbered, pattern]);

@@ -44,7 +44,8 @@ const showNextMatch = (container: HTMLElement | null): void => {
   found[index]?.removeAttribute('aria-current');
   const next = found[(index + 1) % found.length];
   next?.setAttribute('aria-current', 'true');
-  next?.scrollIntoView({ block: 'nearest' });
+  // A line can be taller than the log.
+  next?.querySelector('mark')?.scrollIntoView({ block: 'nearest' });
 };
 
 const matchesText = ({ groups, others }: OutputView, pattern: RegExp): string => {
