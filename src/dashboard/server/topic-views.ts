@@ -8,6 +8,7 @@ import type { Rights } from './actions/rights.ts';
 import { FollowedArchive, type RunArchive } from './facts/followed-archive.ts';
 import { FollowedKeys, type SubscribeClient } from './facts/followed-keys.ts';
 import { readKeyPage, type KeyPage } from './facts/key-page.ts';
+import { KeySearch } from './facts/key-search.ts';
 import { staleReader, type PollClient } from './facts/polling.ts';
 import type { ViewResult } from './source.ts';
 import { FollowedOutput, type FollowedOutputOptions } from './facts/followed-output.ts';
@@ -103,6 +104,7 @@ const pollKeyPage = (
   { client, viewer, changed, signal }: Options,
 ): Latest<KeyPage> => {
   let keyPage: KeyPage | undefined;
+  const search = new KeySearch();
   const pollUntilAborted = async (): Promise<void> => {
     while (!signal.aborted) {
       const rights = viewer()?.rights;
@@ -111,9 +113,10 @@ const pollKeyPage = (
         continue;
       }
       const listablePatterns = rights.allowed?.('list');
-      keyPage = await readKeyPage(staleReader(client), topic, listablePatterns);
+      keyPage = await readKeyPage(staleReader(client), topic, listablePatterns, search);
       changed();
-      await pause(keysPollMs, signal);
+      const isSearching = keyPage.searchedCount !== undefined;
+      if (!isSearching) await pause(keysPollMs, signal);
     }
   };
   void pollUntilAborted();

@@ -170,6 +170,16 @@ export const missingKeys = (input: MissingKeysInput): readonly MissingKey[] => {
   return [...groups.values()].map((group) => toMissingKey(group, deadlockTimes)).sort(byUrgency);
 };
 
+/** A relay renews its await of a turn every few seconds. The node has been waiting since it declared its grant to join the queue. */
+const waitingSinceMs = ({ principal, wait, sinceMs }: Waiter, { futureOf }: WaitContext): number => {
+  const key = wait.kind === 'sets' ? wait.sets[0]?.[0] : undefined;
+  const turnKey = key === undefined ? undefined : parseTurnKey(key);
+  if (key === undefined || turnKey?.kind !== 'granted' || turnKey.node !== principalDisplayName(principal))
+    return sinceMs;
+  const grant = futureOf(key);
+  return grant?.state === 'pending' ? Math.min(sinceMs, grant.changedAtMs) : sinceMs;
+};
+
 /** Puts each waiter into the group of every key or pattern that it lacks. */
 const groupWaiters = (
   { waiters, context }: MissingKeysInput,
@@ -180,7 +190,8 @@ const groupWaiters = (
     const wait = effectiveWait(waiter.wait, waiter.principal, context);
     const explanations = explainer.explain(wait);
     const isStuck = context.graph.isStuck(waiter.record, waiter.index);
-    const judged = { ...waiter, isStuck, isStalled: isStuck || isStalledWait(wait, explanations) };
+    const sinceMs = waitingSinceMs(waiter, context);
+    const judged = { ...waiter, sinceMs, isStuck, isStalled: isStuck || isStalledWait(wait, explanations) };
     for (const [groupId, explanation] of explanations) {
       const group = groups.get(groupId);
       if (group === undefined) groups.set(groupId, { key: groupId, explanation, waiters: [judged] });

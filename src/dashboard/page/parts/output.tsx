@@ -44,7 +44,8 @@ const showNextMatch = (container: HTMLElement | null): void => {
   found[index]?.removeAttribute('aria-current');
   const next = found[(index + 1) % found.length];
   next?.setAttribute('aria-current', 'true');
-  next?.scrollIntoView({ block: 'nearest' });
+  // A line can be taller than the log.
+  next?.querySelector('mark')?.scrollIntoView({ block: 'nearest' });
 };
 
 const matchesText = ({ groups, others }: OutputView, pattern: RegExp): string => {
@@ -192,7 +193,7 @@ function Group({ of, group, pattern, choose }: GroupProps): JSX.Element {
         <p class="note">{whyEmpty}</p>
       )}
       {isTruncated && choose === undefined && (
-        <p class="note">Only the last lines are shown. The run’s “Download log” saves all that was kept.</p>
+        <p class="note">Only the end is shown. The run’s “Download log” saves all that was kept.</p>
       )}
       {isTruncated && choose !== undefined && (
         <p>

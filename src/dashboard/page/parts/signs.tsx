@@ -1,6 +1,6 @@
 /** Status icons. Each has a distinct shape and a label, so that status never depends on colour alone. */
 import type { ComponentChildren, JSX } from 'preact';
-import type { StatusTone } from '../../models/index.ts';
+import { statusText, type StatusTone } from '../../models/index.ts';
 import { useIsOutOfDate } from './context.ts';
 
 /** The kind of icon. `caution` means that nothing has failed yet, but something needs attention. */
@@ -75,7 +75,7 @@ export function Status({
     <span class={`status ${knownSign}`}>
       <StatusIcon sign={knownSign} />
       <bdi>
-        {children}
+        {typeof children === 'string' ? statusText(children) : children}
         {knownSign !== sign && <LastKnown />}
       </bdi>
     </span>

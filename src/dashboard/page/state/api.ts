@@ -20,7 +20,8 @@ interface Post {
 }
 
 /** The request was not refused, so it may have had an effect. */
-export const isUnanswered = ({ status }: { readonly status: number }): boolean => status === 0 || status >= 500;
+export const isUnanswered = ({ status }: { readonly status: number }): boolean =>
+  status === 0 || status >= 500;
 
 /** Sends a GET request, or a POST if `post` is given. Failures are returned, never thrown. */
 export const callApi = async <Value>(path: string, post?: Post): Promise<ApiResult<Value>> => {

@@ -45,7 +45,7 @@ export function NodePage({ node }: { readonly node: string }): JSX.Element {
             <Facts facts={view.facts} />
             <p class="ways">
               <Actions actions={view.actions} />
-              <PageLink to={{ kind: 'keys', filter: `nodes/${node}/out` }}>Published values</PageLink>
+              <PageLink to={{ kind: 'keys', filter: `nodes/${node}/out/**` }}>Published values</PageLink>
               <PageLink to={{ kind: 'flow', filter: node }}>Flow of values</PageLink>
             </p>
           </header>
@@ -67,7 +67,10 @@ const Facts = ({ facts }: Pick<NodeView, 'facts'>): JSX.Element => (
     {facts.map(({ name, text }) => (
       <div key={name}>
         <dt>{name}</dt>
-        <dd>{text}{name === 'Connection' && <LastKnown />}</dd>
+        <dd>
+          {text}
+          {name === 'Connection' && <LastKnown />}
+        </dd>
       </div>
     ))}
   </dl>

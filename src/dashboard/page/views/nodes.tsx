@@ -17,7 +17,12 @@ const columns: Columns<NodeRow> = [
     cell: ({ node, about }) => (
       <>
         <NodeLink node={node} />
-        {about !== '' && <bdi class="about">{about}<LastKnown /></bdi>}
+        {about !== '' && (
+          <bdi class="about">
+            {about}
+            <LastKnown />
+          </bdi>
+        )}
       </>
     ),
   },

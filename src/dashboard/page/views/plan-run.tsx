@@ -1,7 +1,7 @@
 /** The page for one plan run, whether the servers or only the history have it: steps from top to bottom, time from left to right. */
 import type { JSX } from 'preact';
 import { useCallback, useState } from 'preact/hooks';
-import type { PlanRunView, RunEventRow } from '../../models/index.ts';
+import { statusText, type PlanRunView, type RunEventRow } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { LongText } from '../parts/long-text.tsx';
 import { Empty, Heading, MissingDataNotice, WhenLoaded } from '../parts/notices.tsx';
@@ -64,7 +64,7 @@ export function PlanRunPage({ plan, run, step }: PlanRunPageProps): JSX.Element 
 const RunHeader = ({ view }: { readonly view: PlanRunView }): JSX.Element => (
   <header class="summary">
     <div class="run-title">
-      <Heading title={`${view.title}: ${view.status}`}>
+      <Heading title={`${view.title}: ${statusText(view.status)}`}>
         <bdi>{view.title}</bdi>
       </Heading>
       <Status sign={view.tone}>{view.status}</Status>

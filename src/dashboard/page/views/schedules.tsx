@@ -1,7 +1,7 @@
 /** The Schedules page. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ScheduleRow } from '../../models/index.ts';
+import { statusText, type ScheduleRow } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { LongList } from '../parts/long-list.tsx';
 import { Empty, Heading, WhenLoaded } from '../parts/notices.tsx';
@@ -42,7 +42,9 @@ const drawSchedule = ({
       {last !== undefined && (
         <p>
           Last run:{' '}
-          <PageLink to={{ kind: 'plan-run', plan: last.plan, run: last.run }}>{last.status}</PageLink>
+          <PageLink to={{ kind: 'plan-run', plan: last.plan, run: last.run }}>
+            {statusText(last.status)}
+          </PageLink>
         </p>
       )}
       {leftOut !== undefined && <p class="warning">The latest start was skipped: {leftOut}</p>}

@@ -146,7 +146,9 @@ const releaseAction = async (
 ): Promise<string> => {
   const reason = typedReason.trim();
   if (reason.length > reasonLengthMax)
-    throw new Error(`Nothing was done. The reason has ${reason.length} characters, and the limit is ${reasonLengthMax}.`);
+    throw new Error(
+      `Nothing was done. The reason has ${reason.length} characters, and the limit is ${reasonLengthMax}.`,
+    );
   if (reason === '') throw new Error('Enter a reason. It will be visible to everyone.');
   const alreadyReleased = `${node} no longer holds turn ${turn}, so nothing was released.`;
   // `kept` releases the turn only if the node holds it without using it.

@@ -81,7 +81,11 @@ const subjectAndLink = (
   };
 };
 
-const adviceAfterFailure = ({ facts: { run } }: RunState, onlyMissedWindow: boolean, obstacle: string | undefined): string => {
+const adviceAfterFailure = (
+  { facts: { run } }: RunState,
+  onlyMissedWindow: boolean,
+  obstacle: string | undefined,
+): string => {
   // A run without steps records that a schedule could not start its plan.
   if (run.plan.steps.length === 0)
     return 'Correct the plan and add its schedule again with --replace, or fix what the plan depends on. The next run starts automatically.';

@@ -14,6 +14,7 @@ import { queueFor, principalDisplayName, blockingHolder } from '../../../orchest
 import { parseTurnKey, turnSubkeysPattern } from '../../../protocol/waiting/index.ts';
 import type { Action, RowRange } from '../../models/index.ts';
 import type { Snapshot } from '../views/snapshot.ts';
+import { keyToExplain } from '../views/turn-waits.ts';
 import type { WaitCause } from '../views/wait-causes.ts';
 import { NameUnion } from './name-union.ts';
 import { offlineFields } from './offline-symptoms.ts';
@@ -100,7 +101,10 @@ const commonFields = (group: CauseGroup) => {
     advice,
     detailsLink: isPatternWait(first)
       ? { text: explanation, topic: { kind: 'waits', filter: '', window: firstRows } }
-      : { text: explanation, topic: { kind: 'wait', key, window: firstRows } },
+      : {
+          text: explanation,
+          topic: { kind: 'wait', key: keyToExplain(first.missing) ?? key, window: firstRows },
+        },
   } as const satisfies Partial<Symptom>;
 };
 
