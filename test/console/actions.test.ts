@@ -197,7 +197,7 @@ test('Forget warns of the turn that it releases, also if the dialog has not, and
   const warnings = [expect.stringContaining('releases its turn galera, so the next node starts')];
   expect(forget).toMatchObject({ warnings, choices: [{ warnings }, { warnings }] });
 
-  const actor = { client: rig.admin, principal: 'users:admin', nowMs: Date.now };
+  const actor = { client: rig.admin, principal: 'users:admin', snapshot, nowMs: Date.now };
   expect(await performAction(actor, snapshot.plans, forget.request, [])).toMatchObject({
     isHeld: true,
     warnings,

@@ -1,6 +1,6 @@
 /** Two tabs of one real browser, across a restart of the console, a second login and a logout. */
 import { chromium, type Page } from 'playwright-core';
-import { expect, onTestFinished, test } from 'vitest';
+import { onTestFinished, test } from 'vitest';
 import { Rig } from '../console/support/rig.ts';
 import { chromiumFile } from '../support/chromium.ts';
 
