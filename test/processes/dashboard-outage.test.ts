@@ -62,9 +62,9 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
       addressOf({ kind: 'plan-net', plan: 'deploy', run: id }),
     ];
     browser = await chromium.launch({ executablePath: chromiumFile ?? '', args: ['--no-sandbox'] });
-    dashboard = await startDashboard(cluster.path('admin.yaml'), '0');
+    dashboard = await startDashboard(cluster.path('admin.yaml'));
     page = await open(dashboard);
-    await recovered();
+    await page.getByText('Nothing needs attention').waitFor({ timeout: 0 });
   });
   afterAll(async () => {
     await browser?.close();
@@ -112,11 +112,13 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
       .toContain('Nothing was done, because no leader');
     await expectAllOutOfDate(page, /out of date since \d\d:\d\d/);
 
-    const late = await startDashboard(cluster.path('admin.yaml'), '0');
+    const late = await startDashboard(cluster.path('admin.yaml'));
     onTestFinished(async () => void (await late.stop()));
     await expectAllOutOfDate(await open(late), /nothing on it has been confirmed/);
 
+    await visit('#/start');
     for (const id of stopped) cluster.startServer(id);
+    await expect.poll(() => content()).toContain('deploy');
     await recovered();
     await visit('#/schedules');
     await page.getByRole('button', { name: /^Pause/ }).waitFor();

@@ -1,30 +1,36 @@
 /** Components that load and show responses of the HTTP API. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { callApi, type ApiResult } from '../state/api.ts';
+import { callApi, isUnanswered, type ApiResult } from '../state/api.ts';
 import { Warnings } from './approval-review.tsx';
-import { useConnections } from './context.ts';
+import { useConnections, useIsOutOfDate } from './context.ts';
+import { Loading } from './notices.tsx';
 import { StatusIcon } from './signs.tsx';
 import { Table, type Columns } from './table.tsx';
 
 /**
  * Fetches `path`, and returns undefined while loading. The request waits until the page's WebSocket is open, because a page opened with a
- * one-time link receives its session over that socket.
+ * one-time link receives its session over that socket. A request that an outage has ended counts as loading, and is repeated afterwards.
  */
 export function useApiResult<Value>(path: string): ApiResult<Value> | undefined {
   const isOpen = useConnections().serverConnection.kind === 'open';
+  const isOutOfDate = useIsOutOfDate();
   const [loaded, setLoaded] = useState<{ readonly path: string; readonly answer: ApiResult<Value> }>();
+  const answer = loaded?.path === path ? loaded.answer : undefined;
+  const isMissing = answer === undefined || (!answer.ok && isUnanswered(answer));
+  const awaitsServers = isOutOfDate && isMissing;
   useEffect(() => {
     let isCurrent = true;
-    if (isOpen)
+    if (awaitsServers) setLoaded(undefined);
+    else if (isOpen)
       void callApi<Value>(path).then((answer) => {
         if (isCurrent) setLoaded({ path, answer });
       });
     return () => {
       isCurrent = false;
     };
-  }, [path, isOpen]);
-  return loaded?.path === path ? loaded.answer : undefined;
+  }, [path, isOpen, awaitsServers]);
+  return awaitsServers ? undefined : answer;
 }
 
 export const Problems = ({ problems }: { readonly problems: readonly string[] }): JSX.Element => (
@@ -47,12 +53,7 @@ interface WhenFetchedProps<Value> {
 
 /** Shows a loading notice, the request's errors, or `children` rendered with the response. */
 export function WhenFetched<Value>({ answer, children }: WhenFetchedProps<Value>): JSX.Element {
-  if (answer === undefined)
-    return (
-      <p class="asked" role="status">
-        Loading…
-      </p>
-    );
+  if (answer === undefined) return <Loading />;
   if (!answer.ok) return <Problems problems={answer.problems} />;
   return (
     <>

@@ -52,8 +52,15 @@ export function WhenLoaded<SomeView extends View>({
   title,
   children,
 }: WhenLoadedProps<SomeView>): JSX.Element {
+  const isOutOfDate = useIsOutOfDate();
   if (shown.kind === 'view') return <>{children(shown.view)}</>;
-  if (shown.kind === 'asked') return <Loading />;
+  if (shown.kind === 'asked')
+    return (
+      <>
+        {isOutOfDate && <Heading title={title}>{title}</Heading>}
+        <Loading />
+      </>
+    );
   return (
     <>
       <Heading title={title}>{title}</Heading>

@@ -5,6 +5,7 @@ import type { NodeOutputGroup, OutputExpansion, OutputView, Topic } from '../../
 import { hasMatch, searchPattern } from '../state/log-search.ts';
 import { useTopic } from './context.ts';
 import { Log } from './log.tsx';
+import { Loading } from './notices.tsx';
 import { Status } from './signs.tsx';
 import { plural, NameList } from './texts.tsx';
 
@@ -102,7 +103,7 @@ function StepOutput({ of }: Pick<OutputProps, 'of'>): JSX.Element {
           </button>
         )}
       </div>
-      {shown.kind === 'asked' && <p class="note">Loading…</p>}
+      {shown.kind === 'asked' && <Loading />}
       {shown.kind === 'not-shown' && <p class="note">{shown.reason}</p>}
       {view?.groups.length === 0 && view.others === 0 && (
         <p class="note">{chosen === '' ? 'No output yet.' : `${chosen} has no output in this step.`}</p>

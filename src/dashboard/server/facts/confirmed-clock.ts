@@ -5,6 +5,7 @@
 import type { Client } from '../../../client/index.ts';
 import { errorMessage } from '../../../lib/values/index.ts';
 import { pause } from '../../../lib/waiting/index.ts';
+import { hasErrorCode } from '../../../protocol/index.ts';
 
 /** Together, these let a page report an outage within ten seconds, but not an election. */
 const pauseMs = 2000;
@@ -43,7 +44,8 @@ export class ConfirmedClock {
         this.confirmedAtMs = clusterTimeMs;
         this.problem = undefined;
       } catch (error) {
-        this.problem = `No leader answers: the servers are unreachable, or have no majority. Cause: ${errorMessage(error)}`;
+        const cause = hasErrorCode(error, 'TIMED_OUT') ? 'the servers are unreachable, or have no majority' : errorMessage(error);
+        this.problem = `No leader answers: ${cause}.`;
       }
       changed();
       await pause(pauseMs, signal);
