@@ -139,7 +139,11 @@ export const is = {
   optionalNumber: nullable(number),
   /** Any truthy value turns it on. */
   flag: anything,
-  bytes: when('a Uint8Array', (value) => ArrayBuffer.isView(value) && 'length' in value),
+  // Wider elements would each be cut to one byte.
+  bytes: when(
+    'a Uint8Array',
+    (value) => ArrayBuffer.isView(value) && Reflect.get(value, 'BYTES_PER_ELEMENT') === 1,
+  ),
   function: when('a function', (value) => typeof value === 'function'),
   stringOrStrings: ((value, owner) => {
     if (typeof value === 'string') return undefined;

@@ -309,6 +309,7 @@ describe('a wrong argument', () => {
     new Map([[1, 2]]),
     new Set(['odd']),
     Buffer.from('odd'),
+    new BigInt64Array(1),
     new AbortController(),
   ];
 

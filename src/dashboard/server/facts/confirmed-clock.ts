@@ -44,7 +44,9 @@ export class ConfirmedClock {
         this.confirmedAtMs = clusterTimeMs;
         this.problem = undefined;
       } catch (error) {
-        const cause = hasErrorCode(error, 'TIMED_OUT') ? 'the servers are unreachable, or have no majority' : errorMessage(error);
+        const cause = hasErrorCode(error, 'TIMED_OUT')
+          ? 'the servers are unreachable, or have no majority'
+          : errorMessage(error);
         this.problem = `No leader answers: ${cause}.`;
       }
       changed();
