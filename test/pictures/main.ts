@@ -119,6 +119,8 @@ try {
 
   const remy = await logIn('remy', 'release-managers');
   await take(remy, 'waiting', `plans/${waiting}`);
+  // Navigating would close the dialog.
+  await remy.goto(`${rig.url}/#/`);
   await remy.getByRole('button', { name: 'Approve…' }).click();
   await take(remy, 'approval', '', phone);
   await remy.getByRole('button', { name: 'all steps' }).click();

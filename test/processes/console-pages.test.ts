@@ -152,7 +152,7 @@ describe.skipIf(chromiumFile === undefined)('the pages', () => {
     expect(await search('vera')).toContain('No runs match');
     await expect
       .poll(() => search('rose'))
-      .toMatch(/deploy\s+version: 2\.4 · colour: green[^]*\sok\s+console:dora/);
+      .toMatch(/deploy\s+version: 2\.4 · colour: green[^]*\sok\s+dora/);
     expect(await search('dora')).not.toContain('refused a request');
     await expect.poll(() => search('rose')).toContain('deploy');
     await shows(vera, 'Export all matches');

@@ -116,7 +116,7 @@ describe.skipIf(chromiumFile === undefined)('the console', () => {
   test('an approver decides on a phone without scrolling, about 20 parameters and 300 nodes', async () => {
     const parameters = Object.fromEntries(names.map((name) => [name, `${'long '.repeat(30)}end of ${name}`]));
     const older = await startPublished(rig.adminContext(), { plan: 'rollout', parameters });
-    const newer = await startPublished(rig.adminContext(), { plan: 'rollout', parameters });
+    await startPublished(rig.adminContext(), { plan: 'rollout', parameters });
     const rose = await logIn('rose', 'approvers', phone);
     const expectInView = async (name: string): Promise<void> => {
       const box = await rose.getByRole('button', { name, exact: true }).first().boundingBox();
@@ -151,7 +151,7 @@ describe.skipIf(chromiumFile === undefined)('the console', () => {
     await dialog.getByRole('button', { name: 'all steps' }).click();
     await shows(rose, 'If it fails');
     const details = await dialog.innerText();
-    for (const text of [...Object.values(parameters), ...fleet, newer.run, 'agents:admin'])
+    for (const text of [...Object.values(parameters), ...fleet, 'admin started run'])
       expect(details).toContain(text);
     await expectInView('Approve');
     await press(rose, 'Approve');
