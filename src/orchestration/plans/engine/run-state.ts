@@ -44,7 +44,6 @@ import {
   TargetStates,
   type TargetState,
 } from './target-state.ts';
-import { othersWaitForTurn } from './turns.ts';
 import type { WithheldBy } from './unknown-results.ts';
 import {
   aboutToStart,
@@ -437,7 +436,7 @@ const workProgress = (
     : prepared;
   return {
     targets: new TargetStates(prepared, states),
-    hasQueue: hasQueue || othersWaitForTurn(facts, prepared.step),
+    hasQueue,
     probes,
     unclaimed,
     ...summarizeStep(judged, states),

@@ -13,7 +13,7 @@ import { isRolling, RollingMembers, type Probe, type UnclaimedOrder } from './ro
 import { admissionOf, overtakenMaxOf, type Admission } from './rules.ts';
 import type { EarlierTargets } from './step-values.ts';
 import type { TargetState } from './target-state.ts';
-import { holdersFirst, stateWithTurn } from './turns.ts';
+import { holdersFirst, nodesBlockingTurn, othersWaitForTurn, stateWithTurn } from './turns.ts';
 import {
   aboutToStart,
   skippedState,
@@ -105,14 +105,18 @@ export class TargetAdmission {
     }
     const { withdrawn, failed } = this.#targets;
     const overtakesLeft = overtakenMaxOf(this.#step) - withdrawn.length - failed;
-    if (overtakesLeft < 0) this.#admitWithdrawnTargets();
+    const blockers = nodesBlockingTurn(this.#facts, this.#step);
+    const keepsPlace = (index: number): boolean =>
+      blockers.length > 0 ? blockers.includes(this.#nodeAt(index)) : overtakesLeft < 0;
+    this.#admitWithdrawnTargets(withdrawn.filter(keepsPlace));
     this.#admitNewTargets();
-    if (overtakesLeft >= 0) this.#admitWithdrawnTargets();
+    this.#admitWithdrawnTargets(withdrawn.filter((index) => !keepsPlace(index)));
     // Freeing the slot of a node that does not start is pointless in a step that cannot continue without that node.
     const canSpareNode = overtakesLeft > 0 && (members === undefined || members.toleratesAnotherDown);
+    const isQueued = (this.#hasQueue && canSpareNode) || othersWaitForTurn(this.#facts, this.#step);
     return {
       states: this.#targets.states,
-      hasQueue: this.#hasQueue && canSpareNode,
+      hasQueue: isQueued && blockers.length === 0,
       probes: this.#probes,
       unclaimed: members?.unclaimed,
     };
@@ -164,8 +168,8 @@ export class TargetAdmission {
     }
   }
 
-  #admitWithdrawnTargets(): void {
-    const { states, withdrawn } = this.#targets;
+  #admitWithdrawnTargets(withdrawn: readonly number[]): void {
+    const { states } = this.#targets;
     for (const index of withdrawn) {
       if (this.#admission.kind === 'now') this.#admit(index, this.#stateAt(index));
       else states[index] = this.#blockedState;

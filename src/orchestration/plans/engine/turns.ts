@@ -79,6 +79,12 @@ const mayUseHeldTurn = (facts: Pick<StateFacts, 'id'>, step: Step, seeker: TurnP
 export const othersWaitForTurn = (facts: StateFacts, step: Step): boolean =>
   queueOf(facts, step).some(isWaiting);
 
+/** The failed nodes that keep all permits of the turn until they are repaired, so that no node can overtake them. Empty if one can. */
+export const nodesBlockingTurn = (facts: StateFacts, step: Step): readonly string[] => {
+  const keepers = queueOf(facts, step).filter((one) => hasTurn(one) && one.atWork?.state === 'rejected');
+  return keepers.length >= (step.turn?.atMost ?? 0) ? keepers.map(({ node }) => node) : [];
+};
+
 /** Moves targets that already hold the turn to the front. Otherwise they would block the targets ahead of them. */
 export const holdersFirst = <Target extends { readonly index: number }>(
   facts: StateFacts,

@@ -57,7 +57,7 @@ const futureIn = (state: 'pending' | 'resolved' | 'rejected'): TurnParticipant['
   }) as TurnParticipant['granted'];
 
 /** Also keeps the queues of the turns, which nothing else uses. */
-class RunWithTurns extends ModelRun {
+export class RunWithTurns extends ModelRun {
   #queue: readonly TurnParticipant[] = [];
   readonly turns = {
     get: (name: string): readonly TurnParticipant[] => this.#queue.filter(({ turn }) => turn === name),
@@ -66,7 +66,7 @@ class RunWithTurns extends ModelRun {
   /** Decides until it is the nodes' move. Returns the approvals that wait for an answer. */
   advance(): readonly Step[] {
     for (;;) {
-      const decision = decide(this, this.nowMs);
+      const decision = decide(this, this.nowMs, this.heardSinceMs);
       this.carryOut(decision);
       this.#moveTurns(decision);
       if (decision.ordersToEnd.length + decision.turns.length === 0) return decision.asking ?? [];
