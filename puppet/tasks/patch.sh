@@ -2,6 +2,8 @@
 # The task futurestore::patch: updates packages with apt or dnf, and reports the changed versions. patch.json defines its parameters.
 set -u
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive
+# Ubuntu's needrestart would restart services after each transaction, and hide their failures. The parameter old_libraries decides that.
+export NEEDRESTART_SUSPEND=1
 # For the scripts of packages.
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 work=$(mktemp -d) || exit 1
@@ -92,8 +94,11 @@ if uses_apt; then
       sleep 5
     done
   }
-  # A source that can't be read is an error, because its updates would not be seen.
-  refresh() { patiently apt-get -q -o APT::Update::Error-Mode=any update; }
+  # A source that can't be read is an error, because its updates would not be seen. apt only warns, and before version 2 has no option for that.
+  refresh() {
+    patiently apt-get -q update || return
+    ! grep '^W: Failed to fetch' "$work/attempt"
+  }
   # Configuration files that somebody has changed stay as they are.
   apt() {
     apt-get -q -y --no-remove -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
@@ -197,6 +202,8 @@ else
   refresh() { "$dnf" -q --refresh --setopt='*.skip_if_unavailable=False' makecache; }
   # dnf 5 accepts it only after the command.
   only() { if [ "$updates" = security ]; then echo --security; fi; }
+  # With best=True, as on RHEL, one update that cannot be installed would block all others.
+  upgrade() { "$dnf" --setopt=best=False upgrade "$@" $(only) ${held:+--exclude=$held} $names; }
   # A line 'NAME.ARCHITECTURE ->|new VERSION REPOSITORY' for each update. The exit code 100 means that there are some.
   # Below 'Obsoleting Packages', each new package is followed by indented lines with those that it replaces. dnf 4 wraps long lines.
   pending() {
@@ -240,7 +247,7 @@ else
   }
   # check-update also lists what dnf skips because of a missing dependency. The table of the transaction has the rest.
   foresee() {
-    "$dnf" --assumeno upgrade $(only) ${held:+--exclude=$held} $names >"$work/table" 2>&1 || grep -q '^Operation aborted' "$work/table" || {
+    upgrade --assumeno >"$work/table" 2>&1 || grep -q '^Operation aborted' "$work/table" || {
       cat "$work/table"
       return 1
     }
@@ -251,10 +258,10 @@ else
     cp "$work/possible" "$work/would"
     [ ! -e "$work/skipped" ] || note_kept <"$work/skipped"
   }
-  download() { "$dnf" -y upgrade --downloadonly $(only) ${held:+--exclude=$held} $names; }
+  download() { upgrade -y --downloadonly; }
   # Before rpm 6, dnf succeeds although a scriptlet has failed, such as the one that builds the initramfs of a new kernel.
   update() {
-    "$dnf" -y upgrade $(only) ${held:+--exclude=$held} $names >"$work/transaction" 2>&1
+    upgrade -y >"$work/transaction" 2>&1
     code=$?
     failure='[Ee]rror in [^ ]* scriptlet|scriptlet failed|lua script failed'
     if ! grep -Eq "$failure" "$work/transaction"; then

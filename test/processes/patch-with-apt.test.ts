@@ -143,6 +143,25 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
     );
   });
 
+  test('fails if a source cannot be reached, of which apt only warns', () => {
+    install({ name: 'ssl', version: '1' });
+    offer('stable', { name: 'ssl', version: '2' });
+    write('etc/apt/apt.conf.d/direct', 'Acquire::http::Proxy "DIRECT"; Acquire::Retries "0";\n');
+    appendFileSync(at('etc/apt/sources.list'), 'deb [trusted=yes] http://127.0.0.1:1 stable-security main\n');
+    expect(patch()).toMatch(/^failed: W: Failed to fetch http:\/\/127.0.0.1:1\//);
+  });
+
+  test("suspends Ubuntu's needrestart, which apt calls after each transaction", () => {
+    install({ name: 'ssl', version: '1' });
+    offer('stable', { name: 'ssl', version: '2' });
+    write(
+      'etc/apt/apt.conf.d/99needrestart',
+      `DPkg::Post-Invoke { "echo $NEEDRESTART_SUSPEND >${at('hook')}"; };\n`,
+    );
+    expect(patch()).toBe('ssl 1 -> 2\n');
+    expect(readFileSync(at('hook'), 'utf8')).toBe('1\n');
+  });
+
   test("says that it can't tell security updates from others without a source for them", () => {
     install({ name: 'ssl', version: '1' });
     offer('site', { name: 'ssl', version: '1' });

@@ -17,6 +17,10 @@ if (missing !== undefined) console.warn(`SKIPPED: the task patch is not tried wi
 const dnf5Root = process.env['DNF5_ROOT'] ?? (existsSync('/usr/bin/dnf5') ? '/' : undefined);
 if (dnf5Root === undefined) console.warn('SKIPPED: the task patch is not tried with dnf 5: set DNF5_ROOT');
 
+/** The dnf.conf of RHEL and its rebuilds. `best` is also the built-in default of dnf 5. */
+const redHatSettings =
+  'gpgcheck=1\ninstallonly_limit=3\nclean_requirements_on_remove=True\nbest=True\nskip_if_unavailable=False\n';
+
 /** dnf 4 wraps the lines of such a package. */
 const longName = `python3-${'long-'.repeat(14)}name`;
 
@@ -132,7 +136,7 @@ describe.each([
     write('changes/opt/bin/dnf', `#!/bin/sh\nexec /usr/bin/${program} --releasever=9 "$@"\n`);
     write(
       'changes/etc/dnf/dnf.conf',
-      '[main]\nreposdir=/srv/repos\nplugins=0\nbest=0\nassumeyes=1\ninstallonlypkgs=kernel-core\n',
+      `[main]\n${redHatSettings}reposdir=/srv/repos\nplugins=0\nassumeyes=1\ninstallonlypkgs=kernel-core\n`,
     );
     write('changes/etc/rpm/macros.test', '%_dbpath /var/lib/test-rpm\n');
     // apt is there, too, and has installed nothing.
