@@ -50,7 +50,11 @@ const wayOn = async ({
     connectToRelay: (path) => connectTo(path === socket ? 'relay' : path),
   };
   const jobs = isStarting ? [{ unit: 'futurestore-relay.service', isRunning: false }] : [];
-  const boot = { unfinishedState: () => Promise.resolve('starting'), jobs: () => Promise.resolve(jobs) };
+  const boot = {
+    unfinishedState: () => Promise.resolve('starting'),
+    jobs: () => Promise.resolve(jobs),
+    failedUnits: () => Promise.resolve([]),
+  };
   await listenIfDue();
   const use = async (_: unknown, stoppedRelay?: StoppedRelay): Promise<void> => {
     if (stoppedRelay === undefined) return;

@@ -240,6 +240,8 @@ describe("where Puppet's lock cannot be written, as in the sandbox", () => {
 
 describe('under systemd', () => {
   let systemd: { state: string | undefined; questions: number };
+  let failedUnits: readonly string[];
+  beforeEach(() => void (failedUnits = ['old.service']));
   const jobs = [
     { unit: 'multi-user.target', isRunning: false },
     { unit: 'futurestore-server.service', isRunning: false },
@@ -250,6 +252,7 @@ describe('under systemd', () => {
     boot: {
       unfinishedState: () => ((systemd.questions += 1), Promise.resolve(systemd.state)),
       jobs: () => Promise.resolve(jobs),
+      failedUnits: () => Promise.resolve(failedUnits),
     },
     shutdowns: {
       scheduled: () => '',
@@ -283,8 +286,27 @@ describe('under systemd', () => {
     expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
   });
 
+  test('a reboot fails for a unit that has newly failed, and so does the next until the unit is repaired', async () => {
+    const order = await rebooted();
+    failedUnits = ['old.service', 'shop.service'];
+    systemd.state = undefined;
+    const failure = { outcome: 'failed', cause: expect.stringContaining('since the reboot: shop.service.') };
+    expect(await node.result(order)).toMatchObject(failure);
+    // The exit code by which the script reports that no reboot is required.
+    await site.replaceRelay({ ...options(99), host });
+    const again = async (): Promise<unknown> => node.result(await node.give(reboot));
+    expect(await again()).toMatchObject(failure);
+    failedUnits = ['old.service'];
+    expect(await again()).toMatchObject({ outcome: 'unchanged' });
+    // This failure has nothing to do with the reboot.
+    failedUnits = ['later.service'];
+    expect(await again()).toMatchObject({ outcome: 'unchanged' });
+  });
+
   test('a reboot that a check follows does not wait for the boot', async () => {
-    expect(await node.result(await rebooted({ hasCheck: true }))).toMatchObject({ outcome: 'changed' });
+    const order = await rebooted({ hasCheck: true });
+    failedUnits = ['shop.service'];
+    expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
   });
 
   test('a boot that does not finish fails before the servers end the order, and names its jobs', async () => {

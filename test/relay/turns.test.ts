@@ -40,7 +40,11 @@ const start = async (): Promise<void> => {
     host: {
       ...systemHost,
       shutdowns,
-      boot: { unfinishedState: () => Promise.resolve(systemd.bootState), jobs: () => Promise.resolve([]) },
+      boot: {
+        unfinishedState: () => Promise.resolve(systemd.bootState),
+        jobs: () => Promise.resolve([]),
+        failedUnits: () => Promise.resolve([]),
+      },
       monotonicMs: () => performance.now() + skippedMs,
     },
     limits: { turnHoldersMax: 2 },

@@ -13,6 +13,7 @@ export interface Boot {
   /** systemd's state, such as 'starting'. Undefined if the boot has finished, even with failed units, or if there is no systemd to ask. */
   unfinishedState(): Promise<string | undefined>;
   jobs(): Promise<readonly BootJob[]>;
+  failedUnits(): Promise<readonly string[]>;
 }
 
 const systemctlTimeoutMs = 5000;
@@ -51,6 +52,13 @@ export const systemBoot = (root = ''): Boot => ({
       unit,
       isRunning: state === 'running',
     }));
+  },
+  failedUnits: async () => {
+    const table = await askSystemd(
+      ['list-units', '--state=failed', '--no-legend', '--plain', '--full'],
+      root,
+    );
+    return table?.match(/^\S+/gm) ?? [];
   },
 });
 

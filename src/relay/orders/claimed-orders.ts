@@ -32,7 +32,7 @@ import { transactionWaitMsMax } from './package-transactions.ts';
 import { runPreparation } from './packages.ts';
 import type { PreparationLimits } from './packages.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
-import { resultAfterReboot, resultWithoutReboot } from './reboot-result.ts';
+import { recordFailedUnits, resultAfterReboot, resultWithoutReboot } from './reboot-result.ts';
 import { possiblyStartedResult } from './results.ts';
 import type { OrderSettings } from './settings.ts';
 import { failedResultOf, withShortCause } from './task.ts';
@@ -150,8 +150,10 @@ export class ClaimedOrders {
     let runner: RunnerRecord = { directory, bootId };
     // `keepsSent` tells the servers that the node has a copy of the files that were sent, so the store need not keep them.
     if (work.kind !== 'apply' && packages.hasCopiesOf(contents)) runner = { ...runner, keepsSent: true };
-    if (work.kind === 'reboot' && !order.noop)
+    if (work.kind === 'reboot' && !order.noop) {
+      await recordFailedUnits(this.#relay);
       runner = { ...runner, rebootsSinceMs: await uplink.client.clock({ signal: stopping }) };
+    }
     await this.#startAndMonitorRunner(conditions, runner);
     // The directory is still there if the runner was not allowed to start.
     this.#relay.directories.remove(directory);

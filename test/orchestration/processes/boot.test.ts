@@ -33,6 +33,12 @@ test.each([
   expect(await bootWith(script, paths).unfinishedState()).toBe(state);
 });
 
+test('the failed units are listed by name', async () => {
+  const table = 'shop.service loaded failed failed The shop\nsrv.mount    loaded failed failed /srv';
+  expect(await bootWith(`echo '${table}'`).failedUnits()).toEqual(['shop.service', 'srv.mount']);
+  expect(await bootWith('true').failedUnits()).toEqual([]);
+});
+
 test('a systemctl that cannot be started counts as no answer', async () => {
   const boot = bootWith(undefined);
   // Node.js throws this error, ENOTDIR, as it does for a lack of memory.

@@ -19,6 +19,7 @@ export class NodeBoot {
     return {
       unfinishedState: () => Promise.resolve(this.hasFinished ? undefined : 'starting'),
       jobs: () => Promise.resolve([...this.#jobs].map((unit) => ({ unit, isRunning: true }))),
+      failedUnits: () => Promise.resolve([]),
     };
   }
 
