@@ -29,6 +29,8 @@ export type DeliveryResult =
       readonly retryAfterMs?: number | undefined;
       /** The destination wants no retry. */
       readonly isFinal?: boolean;
+      /** The recipients that need no further attempt, if this one has reached any. */
+      readonly served?: readonly string[];
     };
 
 /** An attempt whose result is not recorded yet. */
@@ -54,7 +56,11 @@ interface CourierOptions {
   readonly client: () => NotifyClient;
   /** Returns the cluster's ongoing problems, which cause notifications just as events do. */
   readonly observe: () => ObservedConditions;
-  readonly send: (notification: Notification, signal: AbortSignal) => Promise<DeliveryResult>;
+  readonly send: (
+    notification: Notification,
+    signal: AbortSignal,
+    served?: readonly string[],
+  ) => Promise<DeliveryResult>;
   readonly logger: Logger;
   /** A monotonic clock. */
   readonly now: () => number;
@@ -70,6 +76,9 @@ const retryBackoff = { baseMs: 5000, capMs: 3600 * 1000 };
 // And all deliveries to the destination pause:
 const pauseBackoff = { baseMs: 1000, capMs: 60_000 };
 
+/** Slack accepts one message a second on a webhook, and can block a sender that exceeds this. */
+const slackIntervalMs = 1000;
+
 export class Courier {
   readonly #options: CourierOptions;
   readonly #claim: Claim;
@@ -78,6 +87,8 @@ export class Courier {
   #delivery: Delivery | undefined;
   #failuresInARow = 0;
   #pausedUntilMs = 0;
+  /** When the last attempt ended, by the monotonic clock. */
+  #lastAttemptAt = -Infinity;
   /** The id of the last delivered notification, which is not sent again if removing it from the outbox has failed. */
   #lastDelivered: string | undefined;
 
@@ -153,7 +164,9 @@ export class Courier {
       return 'busy';
     }
 
-    if (nowMs < this.#pausedUntilMs) return 'idle';
+    const isTooSoon =
+      this.#options.destination.type === 'slack' && now() - this.#lastAttemptAt < slackIntervalMs;
+    if (nowMs < this.#pausedUntilMs || isTooSoon) return 'idle';
     const queued = outbox.next(nowMs);
     if (queued === undefined || signal.aborted) return 'idle';
     // Check the claim again, because queueing the new notifications can take long, for example during an election.
@@ -178,7 +191,9 @@ export class Courier {
   #startDelivery(queued: QueuedNotification, outbox: Outbox): Delivery {
     const { send, signal } = this.#options;
     const stop = new AbortController();
-    const attempt = withAnySignal([signal, stop.signal], (either) => send(queued.notification, either));
+    const attempt = withAnySignal([signal, stop.signal], (either) =>
+      send(queued.notification, either, queued.served),
+    );
     return { queued, outbox, attempt, stop };
   }
 
@@ -199,11 +214,12 @@ export class Courier {
   }
 
   async #recordResult(client: NotifyClient, delivery: Delivery): Promise<void> {
-    const { random, signal } = this.#options;
+    const { now, random, signal } = this.#options;
     const { queued, outbox, stop } = delivery;
     const { id, type } = queued.notification;
     this.#delivery = undefined;
     const result = await delivery.attempt;
+    this.#lastAttemptAt = now();
     const attempts = queued.attempts + 1;
     const fields = { id, type, attempts };
     if (result.isDelivered) {
@@ -214,11 +230,12 @@ export class Courier {
       return outbox.remove(queued);
     }
     // The console has interrupted the attempt, and the destination is not at fault.
-    if (signal.aborted || stop.signal.aborted) return undefined;
-    const { problem, retryAfterMs = 0, isFinal = false } = result;
+    if ((signal.aborted || stop.signal.aborted) && result.served === undefined) return undefined;
+    const { problem, retryAfterMs = 0, isFinal = false, served = queued.served } = result;
     const nowMs = await client.clock({ timeoutMs });
     const requestedDelayMs = Math.min(retryAfterMs, retryBackoff.capMs);
-    this.#pauseAfterFailure(nowMs, requestedDelayMs);
+    // One recipient's trouble must not delay the mail of the others.
+    if (served === undefined) this.#pauseAfterFailure(nowMs, requestedDelayMs);
     if (isFinal || nowMs - queued.queuedAtMs >= notificationAgeMsMax) {
       this.#log('error', fields, `gave up a notification${isFinal ? '' : ' after three days'}: ${problem}`);
       return outbox.remove(queued);
@@ -226,7 +243,8 @@ export class Courier {
     const jitterFactor = 1 - random() / 4;
     const waitMs = Math.max(requestedDelayMs, backoffMs(retryBackoff, attempts - 1) * jitterFactor);
     this.#log('warn', fields, `will retry a notification in ${Math.round(waitMs / 1000)} s: ${problem}`);
-    return outbox.postpone({ ...queued, attempts, problem, dueAtMs: Math.round(nowMs + waitMs) });
+    const dueAtMs = Math.round(nowMs + waitMs);
+    return outbox.postpone({ ...queued, attempts, problem, dueAtMs, ...(served && { served }) });
   }
 
   #pauseAfterFailure(nowMs: number, requestedDelayMs: number): void {

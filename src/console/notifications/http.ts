@@ -112,6 +112,8 @@ export interface DeliveryOptions {
   readonly consoleUrl: string;
   readonly proxy: string | undefined;
   readonly signal: AbortSignal;
+  /** The recipients of a mail that need no further attempt. */
+  readonly served?: readonly string[] | undefined;
 }
 
 export const post = async (

@@ -67,12 +67,18 @@ export const greetingOf = (
 const subjectOf = ({ title }: Notification): string =>
   `[Futurestore] ${escapeForTerminal(title).replaceAll('=?', '= ?')}`;
 
+/** As the mail library writes an address into the envelope, but in lower case. */
+const comparable = (address: string): string => address.replace(/[^@]+$/, domainToASCII).toLowerCase();
+
 export const mail = async (
   destination: MailDestination,
   notification: Notification,
-  { consoleUrl, signal }: DeliveryOptions,
+  { consoleUrl, signal, served = [] }: DeliveryOptions,
 ): Promise<DeliveryResult> => {
   const { server, tls, ca, user, password, from, to } = destination;
+  const recipients = to.filter((address) => !served.includes(address));
+  // The deferred recipients have been removed from the settings.
+  if (recipients.length === 0) return { isDelivered: true };
   const name = greetingOf(destination, consoleUrl, hostname());
   const transport = createTransport({
     name,
@@ -96,6 +102,7 @@ export const mail = async (
     const { rejectedErrors = [] } = await transport.sendMail({
       from,
       to: [...to],
+      envelope: { from, to: recipients },
       subject: subjectOf(notification),
       text: `${escapeForTerminal(notification.text)}\n\n${linkOf(notification, consoleUrl)}\n`,
       messageId: `<${notification.id}@futurestore.invalid>`,
@@ -104,10 +111,14 @@ export const mail = async (
     });
     if (rejectedErrors.length === 0) return { isDelivered: true };
     const refused = rejectedErrors.map(({ recipient, responseCode }) => `${recipient} (${responseCode})`);
-    // If all refusals are permanent (5xx), the message counts as delivered, so that it is not retried. After a temporary refusal, such
-    // as greylisting, all recipients get the message again.
-    const areAllPermanent = rejectedErrors.every(({ responseCode = 0 }) => responseCode >= 500);
-    return { isDelivered: areAllPermanent, problem: `the mail server refused ${refused.join(', ')}` };
+    const problem = `the mail server refused ${refused.join(', ')}`;
+    // Only a temporary refusal (4xx), such as greylisting, is retried.
+    const deferred = rejectedErrors.flatMap(({ recipient = '', responseCode = 0 }) =>
+      responseCode >= 500 ? [] : comparable(recipient),
+    );
+    if (deferred.length === 0) return { isDelivered: true, problem };
+    const done = recipients.filter((address) => !deferred.includes(comparable(address)));
+    return { isDelivered: false, problem, served: [...served, ...done] };
   } catch (error) {
     const problem = stop.signal.aborted
       ? `the mail server did not accept the message within ${timeoutMs / 60_000} minutes`

@@ -36,6 +36,8 @@ const queuedSchema = v.object({
   dueAtMs: v.number(),
   /** Why the last attempt failed. */
   problem: v.exactOptional(v.string()),
+  /** The recipients of a mail that have it, or are refused for good. */
+  served: v.exactOptional(v.pipe(v.array(v.string()), v.readonly())),
 });
 
 export type DestinationState = Readonly<v.InferOutput<typeof stateSchema>>;

@@ -30,7 +30,8 @@ export const startNotifications: StartPart = (host) => {
       destination,
       client: () => own.client,
       observe,
-      send: (notification, stop) => send(destination, notification, { ...sending, signal: stop }),
+      send: (notification, stop, served) =>
+        send(destination, notification, { ...sending, signal: stop, served }),
       logger,
       now,
       sleep: (ms) => sleep(ms, undefined, { signal }).catch(() => undefined),

@@ -17,6 +17,7 @@ interface Sent {
   readonly console: number;
   readonly destination: string;
   readonly signal: AbortSignal;
+  readonly served: readonly string[] | undefined;
   isDelivered: boolean;
 }
 
@@ -41,7 +42,11 @@ class World {
     return new World(await ServerCluster.start({ servers, seed }));
   }
 
-  console(destinations: Readonly<Record<string, Pick<Destination, 'events' | 'plans'>>> = { chat: {} }) {
+  console(
+    destinations: Readonly<Record<string, Pick<Destination, 'events' | 'plans'> & { type?: 'slack' }>> = {
+      chat: {},
+    },
+  ) {
     const { time } = this.cluster;
     const client = new VirtualClient(this.cluster);
     const stop = new AbortController();
@@ -50,16 +55,17 @@ class World {
     for (const [name, filter] of Object.entries(destinations))
       void new Courier({
         name,
-        destination: { type: 'slack', url: '', use_proxy: false, ...filter },
+        destination: { type: 'teams', url: '', use_proxy: false, ...filter },
         client: () => client,
         observe: () => this.observed,
-        send: async (notification, signal) => {
+        send: async (notification, signal, served) => {
           const sent = {
             notification,
             atMs: time.nowMs,
             console: number,
             destination: name,
             signal,
+            served,
             isDelivered: false,
           };
           this.sent.push(sent);
@@ -214,6 +220,16 @@ describe('what is sent', () => {
     );
   });
 
+  test('Slack gets a backlog at one message a second', async () => {
+    const world = await World.start();
+    world.console({ chat: { type: 'slack' } });
+    for (let run = 0; run < 20; run += 1) await world.fail(`r${run}`);
+    await world.pass(24);
+    expect(world.delivered()).toHaveLength(20);
+    const gapsMs = world.sent.slice(1).map(({ atMs }, index) => atMs - (world.sent[index]?.atMs ?? 0));
+    expect(Math.min(...gapsMs)).toBeGreaterThanOrEqual(1000);
+  });
+
   test('unreadable records are reported, and stop nothing', async () => {
     const world = await World.start();
     const junk = ['state', 'outbox/x'].map((part) =>
@@ -246,6 +262,21 @@ describe('retries', () => {
       expect(waitedMs).toBeGreaterThanOrEqual(0.75 * waitMs);
       expect(waitedMs).toBeLessThan(waitMs + 1200);
     }
+  });
+
+  test('leave out the recipients that are served, also at another console, and pause nothing', async () => {
+    const world = await World.start();
+    world.answer = ({ served }) => ({ ...refused, ...(served === undefined && { served: ['dora'] }) });
+    const { stop } = world.console();
+    for (let run = 0; run < 10; run += 1) await world.fail(`r${run}`);
+    await world.pass(3);
+    expect(world.sent).toHaveLength(10);
+    stop.abort();
+    world.console();
+    await world.pass(20);
+    expect(world.sent.slice(10).map(({ served }) => served)).toEqual(
+      Array.from({ length: 20 }, () => ['dora']),
+    );
   });
 
   test('Retry-After pauses the whole destination', async () => {

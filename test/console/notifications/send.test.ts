@@ -289,6 +289,26 @@ describe('mail', () => {
     expect((await sendTo(destination, undefined, stop.signal)).isDelivered).toBe(false);
   });
 
+  test('is repeated only for the deferred recipients, while they are in the settings', async () => {
+    const { destination, mails } = await serverWith({
+      onRcptTo: ({ address }, _, done) =>
+        done(address.startsWith('Grey') && mails.length === 0 ? refusal(451, 'later') : undefined),
+    });
+    const served = ['ops@example.com'];
+    const to = [...served, 'Grey@Bücher.Example'];
+    expect(await sendTo({ ...destination, to })).toMatchObject({ isDelivered: false, served });
+    const options = {
+      consoleUrl: 'https://console.example.com',
+      proxy: undefined,
+      signal: new AbortController().signal,
+    };
+    for (const recipients of [served, to])
+      expect(await send({ ...destination, to: recipients }, notification, { ...options, served })).toEqual({
+        isDelivered: true,
+      });
+    expect(mails.map((mail) => mail.to)).toEqual([served, ['Grey@bücher.example']]);
+  });
+
   test('is repeated if a recipient was refused temporarily, but not if permanently', async () => {
     const { destination } = await serverWith();
     const to = (other: string) => sendTo({ ...destination, to: ['ops@example.com', other] });
