@@ -9,6 +9,7 @@ import { isPuppetInstalled } from '../../src/orchestration/work/index.ts';
 import { runCommand } from '../cli/support/command.ts';
 import { OrderNodes } from '../support/order-nodes.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
+import { writeZones } from '../support/zones.ts';
 
 let cluster: ProcessCluster;
 let nodes: OrderNodes;
@@ -41,7 +42,7 @@ const doctor = async (line: string, aheadMs = 0): Promise<Record<string, unknown
     ['doctor', '--json', '--timeout', '100s', ...line.split(' ')],
     {
       workingDirectory: cluster.path(),
-      variables: { FUTURESTORE_PROFILE: 'admin.yaml' },
+      variables: { FUTURESTORE_PROFILE: 'admin.yaml', TZDIR: cluster.path('zones') },
       now: () => Date.now() + aheadMs,
     },
   );
@@ -159,6 +160,24 @@ test('names a schedule that would be refused today, and one that it cannot read'
   expect(await doctor('--node web1')).toMatchObject({
     code: 4,
     plans: like(/\nunknown: the schedule other cannot be read/),
+  });
+});
+
+test('names a schedule in a zone whose rules have changed since this Node.js', async () => {
+  onTestFinished(async () => {
+    for (const { key } of (await admin.list('schedules/**')).futures) await admin.delete(key);
+  });
+  writeZones(cluster.path('zones'), '9999a');
+  for (const [name, zone] of Object.entries({ moved: 'Europe/Berlin', same: 'Europe/Paris' })) {
+    const files = {
+      tidy: { file: 'tidy.yaml', text: "steps: [{ name: one, command: 'true', targets: web1 }]" },
+    };
+    const begins = { kind: 'again', calendar: '0 3 1 1 *' } as const;
+    const schedule = { plan: 'tidy', files, tasks: {}, parameters: {}, noop: false, begins, zone };
+    await admin.resolve(`schedules/${name}`, writeSchedule(schedule));
+  }
+  expect(await doctor('--node web1')).toMatchObject({
+    plans: like(/^failed: schedule moved: the time zone rules for Europe\/Berlin .*\n$/),
   });
 });
 

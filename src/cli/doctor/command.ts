@@ -97,6 +97,7 @@ const doctor = async (environment: CommandEnvironment, options: DoctorOptions): 
       profile === undefined || isUserSameAsRelay ? undefined : dialAndTrack(profile, tokenFile),
     showUnit: systemdUnits(timeoutMs),
     now: () => environment.now(),
+    zoneDirectory: environment.variables['TZDIR'],
     timeoutMs,
   };
   try {

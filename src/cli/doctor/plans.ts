@@ -1,12 +1,15 @@
-/** Names the schedules and published plans that would be refused if they were stored today. */
+/** Names the schedules and published plans that would be refused if they were stored today, or would run at the wrong time. */
 import {
   ifAllowed,
   judgeStoredPlans,
+  listSchedules,
   planTexts,
+  type ScheduleStatus,
   type StoredPlanVerdict,
 } from '../../orchestration/operations/index.ts';
+import { outdatedRulesProblem } from '../runs/zone-rules.ts';
 import type { Connection } from './connections.ts';
-import { problemsOrOk, skipped, unknown, warning, type Finding } from './findings.ts';
+import { failed, problemsOrOk, skipped, unknown, warning, type Finding } from './findings.ts';
 
 const commandByKind: Readonly<Record<StoredPlanVerdict['kind'], string>> = {
   schedule: 'schedule add --replace',
@@ -23,9 +26,23 @@ const findingsOfPlan = ({ kind, name, problems }: StoredPlanVerdict): readonly F
         ),
       );
 
+const findingsOfZones = (
+  schedules: readonly ScheduleStatus[],
+  nowMs: number,
+  zoneDirectory: string | undefined,
+): readonly Finding[] => {
+  const upcoming = schedules.filter(({ nextMs }) => nextMs !== undefined);
+  return [...Map.groupBy(upcoming, ({ zone }) => zone)].flatMap(([zone, inZone]) => {
+    const problem = outdatedRulesProblem(zone, nowMs, zoneDirectory);
+    return problem === undefined ? [] : inZone.map(({ name }) => failed(`schedule ${name}: ${problem}`));
+  });
+};
+
+/** `zoneDirectory` is the value of `TZDIR`. */
 export const checkStoredPlans = async (
   { client, server, timeoutMs }: Connection,
   now: () => number,
+  zoneDirectory: string | undefined,
 ): Promise<readonly Finding[]> => {
   // Stored plans need no files, and judging them gives no notices.
   const context = { client, timeoutMs, now, source: planTexts({}), notify: () => undefined };
@@ -36,8 +53,9 @@ export const checkStoredPlans = async (
         `${server.principal} may not read the schedules, published plans and nodes: as an administrator, run futurestore doctor`,
       ),
     ];
+  const schedules = (await ifAllowed(listSchedules(context, now()))) ?? [];
   return problemsOrOk(
-    verdicts.flatMap(findingsOfPlan),
+    [...verdicts.flatMap(findingsOfPlan), ...findingsOfZones(schedules, now(), zoneDirectory)],
     `none of the ${verdicts.length} stored plans that ${server.principal} can list would be refused today`,
   );
 };

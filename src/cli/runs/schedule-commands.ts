@@ -36,6 +36,7 @@ import { planHelp } from './check-commands.ts';
 import { confirm } from './confirm.ts';
 import { showStartedRun } from './follow-command.ts';
 import { machineZone } from './machine-zone.ts';
+import { outdatedRulesProblem } from './zone-rules.ts';
 import { nodesText } from './plan-outline.ts';
 import {
   asStrings,
@@ -120,6 +121,10 @@ const add = async (
   checkScheduleName(name);
   const timing = timingOf(options);
   const zone = zoneOf(environment, options);
+  const outdated = utcOffsetSuffix.test(options.at ?? '')
+    ? undefined
+    : outdatedRulesProblem(zone, environment.now(), environment.variables['TZDIR']);
+  if (outdated !== undefined) throw new UsageError(outdated);
   await withOperations(environment, options, timeoutMs, async (context) => {
     const declared =
       options.published === true

@@ -1,4 +1,4 @@
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { machineZone } from '../../../src/cli/runs/machine-zone.ts';
@@ -10,6 +10,7 @@ import {
 } from '../../../src/orchestration/plans/records/index.ts';
 import { scheduleKey, stateKeyOfSchedule } from '../../../src/protocol/keys/index.ts';
 import type { Schedule, ScheduleState } from '../../../src/orchestration/plans/model/index.ts';
+import { systemZones, writeZones } from '../../support/zones.ts';
 import {
   future,
   nowMs,
@@ -226,4 +227,22 @@ describe('without --zone', () => {
     symlinkSync(target, `${target}.link`);
     expect([machineZone(undefined, `${target}.link`), machineZone(`:${target}.link`)]).toEqual([zone, zone]);
   });
+});
+
+test.skipIf(!existsSync(join(systemZones, 'tzdata.zi'))).each([
+  ['9999a', ['--every', '0 3 * * *', '--zone', 'Europe/Berlin'], 2],
+  ['9999a', ['--every', '0 3 * * *', '--zone', 'europe/berlin'], 2],
+  ['9999a', ['--at', '2099-07-01 03:00+01:00', '--zone', 'Europe/Berlin'], 0],
+  ['9999a', ['--every', '0 3 * * *', '--zone', 'Europe/Paris'], 0],
+  ['9999a', ['--every', '0 3 * * *', '--zone', 'UTC'], 0],
+  ['2020a', ['--every', '0 3 * * *', '--zone', 'Europe/Berlin'], 0],
+])('with the time zone rules of %s on the machine, %j exits with %i', async (version, timing, code) => {
+  const zones = join(directory.path, 'zones');
+  writeZones(zones, version);
+  const words = ['add', 'nightly', 'rollback.yaml', ...timing];
+  const outcome = await schedule(new FakeCluster(nodes), words, {
+    variables: { FUTURESTORE_PROFILE: join(directory.path, 'profile.yaml'), TZDIR: zones },
+  });
+  expect(outcome.code, outcome.stderr).toBe(code);
+  if (code !== 0) expect(outcome.stderr).toMatch(/differ from those in Node.js .* update Node.js/);
 });

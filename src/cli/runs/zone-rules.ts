@@ -1,0 +1,48 @@
+/** Node.js has its own time zone rules, which a new tzdata package does not update. A schedule could then be an hour off. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import process from 'node:process';
+
+const hourMs = 3_600_000;
+/** Rules are rarely announced further ahead. */
+const hoursCompared = 2 * 366 * 24;
+
+/** Such as '2026b'. Undefined on a machine without tzdata. */
+const versionIn = (directory: string): string | undefined => {
+  const file = join(directory, 'tzdata.zi');
+  return existsSync(file) ? /^# version (\d{4}[a-z]+)/.exec(readFileSync(file, 'latin1'))?.[1] : undefined;
+};
+
+/** The first hour at which the offset from UTC by the zone's file is not that of Node.js. */
+const firstDifference = (zone: string, file: string, nowMs: number): number | undefined => {
+  const times = Array.from({ length: hoursCompared }, (_, hour) => nowMs + hour * hourMs);
+  const byMachine = execFileSync('date', ['-f', '-', '+%:z'], {
+    input: times.map((ms) => `@${Math.floor(ms / 1000)}\n`).join(''),
+    env: { PATH: process.env['PATH'], TZ: `:${file}` },
+    encoding: 'latin1',
+  }).split('\n');
+  const byNode = (ms: number): string =>
+    Temporal.Instant.fromEpochMilliseconds(Math.floor(ms)).toZonedDateTimeISO(zone).offset;
+  // `date` writes the offset of a zone without local time as -00:00.
+  return times.find((ms, hour) => byNode(ms) !== byMachine[hour]?.replace('-00:00', '+00:00'));
+};
+
+/** Why schedules in this valid zone would run at the wrong time, and what to do. `directory` is the value of `TZDIR`. */
+export const outdatedRulesProblem = (
+  zone: string,
+  nowMs: number,
+  directory = '/usr/share/zoneinfo',
+): string | undefined => {
+  const [machineVersion = '', nodeVersion = ''] = [versionIn(directory), process.versions['tz']];
+  if (machineVersion <= nodeVersion) return undefined;
+  // Node.js accepts a name in any case.
+  const file = join(directory, Temporal.Now.zonedDateTimeISO(zone).timeZoneId);
+  const differenceMs = existsSync(file) ? firstDifference(zone, file, nowMs) : undefined;
+  if (differenceMs === undefined) return undefined;
+  const day = new Date(differenceMs).toISOString().slice(0, 10);
+  return (
+    `the time zone rules for ${zone} in this machine's tzdata (${machineVersion}) differ from those in Node.js (${nodeVersion}) from ${day} on, ` +
+    'so runs would start at the wrong time: update Node.js, or the packages that bundle it, here and on the servers, or give the time in UTC with --zone UTC'
+  );
+};
