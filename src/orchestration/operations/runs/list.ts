@@ -6,6 +6,7 @@ import {
   boltPlanName,
   groupBoltRuns,
   isAdHoc,
+  isAdHocName,
   runTitle,
   shownCause,
   type Plan,
@@ -79,7 +80,7 @@ export const listPlanRuns = async (context: OperationContext, plan = '*'): Promi
 
 interface RunWithPlan {
   readonly summary: ListedRun;
-  /** Undefined if the caller may not read the run, or its value is invalid. */
+  /** Undefined if the run is not ad hoc, the caller may not read it, or its value is invalid. */
   readonly compiledPlan: Plan | undefined;
 }
 
@@ -91,7 +92,8 @@ interface Line {
 }
 
 const withCompiledPlan = (run: RunWithWait): RunWithPlan => {
-  const read = run.future.value && readPlanRun(run.future.value);
+  // Reading a plan is slow, and only an ad hoc run needs it, for its title.
+  const read = isAdHocName(run.plan) ? run.future.value && readPlanRun(run.future.value) : undefined;
   return { summary: listedRun(run), compiledPlan: read?.ok === true ? read.value.plan : undefined };
 };
 
