@@ -165,3 +165,12 @@ test.each([
     message: expect.stringContaining(`copy of ${what} is damaged`) as string,
   });
 });
+
+test('too many named readers are refused before any certificate is read', async () => {
+  const names = Array.from({ length: 2049 }, (_, index) => `web${index}`);
+  const source = { get: () => expect.unreachable(), list: () => expect.unreachable() };
+  await expect(findReaders(names, { authorities: [] } as never, source)).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: expect.stringContaining('at most 2048 readers, not 2049'),
+  });
+});

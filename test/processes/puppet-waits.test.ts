@@ -90,6 +90,16 @@ describe.skipIf(!puppetVersion)(`waits of Puppet ${puppetVersion}`, () => {
     },
   );
 
+  test('a run with too many waits warns once that its deadlocks are not detected', async () => {
+    const manifest = `Integer[1, 1025].each |$n| {
+      notify { "n\${n}": message => Deferred('futurestore::await', ["nodes/b/out/many\${n}"]) } }`;
+    const run = agents.apply('a', manifest);
+    const warning = /Warning: .*cannot detect deadlocks.*1024/g;
+    await expect.poll(() => run.output()).toMatch(warning);
+    await Promise.all(Array.from({ length: 1025 }, (_, n) => admin.resolve(`nodes/b/out/many${n + 1}`, 'x')));
+    expect((await run.ended).output.match(warning)).toHaveLength(1);
+  });
+
   /** Publishes `own` only after an await of `other`. */
   const linked = (own: string, other: string, options = ''): string => `
     notify { '${own}': message => Deferred('sprintf', ['got %s', Deferred('futurestore::await', ['${other}', { ${options} }])]) }

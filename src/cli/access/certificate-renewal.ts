@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { EncodingError, readTextFile } from '../../lib/text/index.ts';
+import { readTextFile, UnusableFileError } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { certificateFacts, isIssuedBy, RevocationList, validityState } from '../../lib/certificates/index.ts';
 import { renewAuthority, renewLeaf, renewRevocationList } from '../../lib/issuing/index.ts';
@@ -68,7 +68,7 @@ const textOf = (file: string): string => {
   try {
     return readTextFile(file, { isLenient: true });
   } catch (error) {
-    throw error instanceof EncodingError ? configurationError(`${file} ${error.message}`) : error;
+    throw error instanceof UnusableFileError ? configurationError(`${file} ${error.message}`) : error;
   }
 };
 

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { chmod, mkdir, readdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import process from 'node:process';
-import { EncodingError, readTextFile } from '../../lib/text/index.ts';
+import { readTextFile, UnusableFileError } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Credentials } from '../../lib/issuing/index.ts';
 
@@ -35,7 +35,7 @@ export const readClusterFile = async (path: string): Promise<string> => {
   try {
     return readTextFile(path, { isLenient: true });
   } catch (error) {
-    if (error instanceof EncodingError)
+    if (error instanceof UnusableFileError)
       throw new FuturestoreError('CONFIGURATION_INVALID', `${path} ${error.message}`);
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { CommandClient, CommandEnvironment, FuturesClient } from './environment.ts';
 import { printableJson } from '../../lib/text/index.ts';
-import { formatDuration, FuturestoreError, parseDuration } from '../../protocol/index.ts';
+import { formatDuration, FuturestoreError, limits, parseDuration } from '../../protocol/index.ts';
 import type { ErrorCode } from '../../protocol/index.ts';
 import { badOption, UsageError } from './exit-codes.ts';
 import { shellWord, escapeForTerminal } from './output.ts';
@@ -84,6 +84,8 @@ const withOneUnit = (text: string): string | undefined => {
 export const durationOption = async (name: string, text: string): Promise<number> => {
   const parsed = parseDuration(text);
   if (parsed !== undefined && parsed > 0) return parsed;
+  if (parsed === undefined && /^[1-9]\d*(?:ms|[smhd])$/.test(text))
+    throw badOption(name, text, `longer than the limit of ${formatDuration(limits.durationMsMax)}`);
   const spelling = withOneUnit(text);
   const advice =
     spelling === undefined

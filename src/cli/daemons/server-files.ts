@@ -7,7 +7,7 @@ import { errorMessage } from '../../lib/values/index.ts';
 import { parsePolicyFile } from '../../store/index.ts';
 import type { PemKind } from '../../lib/certificates/index.ts';
 import { credentialsIn, readPem } from '../../lib/certificates/index.ts';
-import { EncodingError, parseYaml, readTextFile } from '../../lib/text/index.ts';
+import { parseYaml, readTextFile, UnusableFileError } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Policies, PolicyDocument, RealmDocument } from '../../protocol/scopes/index.ts';
 import { compilePolicies, PolicyError, problemsText } from '../../protocol/scopes/index.ts';
@@ -38,7 +38,7 @@ export const readText = (file: string, what: string): string => {
   try {
     return readTextFile(file);
   } catch (error) {
-    if (error instanceof EncodingError) throw invalid(`${what} ${file} ${error.message}`);
+    if (error instanceof UnusableFileError) throw invalid(`${what} ${file} ${error.message}`);
     throw invalid(`cannot read ${what} ${file}: ${systemText(error)}`, error);
   }
 };

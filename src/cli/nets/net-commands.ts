@@ -1,8 +1,8 @@
 /** net check|simulate|convert: Petri nets in files, without a cluster. */
-import { readFile } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { Option } from 'commander';
+import { readWholeFile, UnusableFileError } from '../../lib/text/index.ts';
 import type { NetGameOptions } from '../../dashboard/index.ts';
 import type { Net } from '../../orchestration/nets/index.ts';
 import { durationOption, wholeNumber, writeJson } from '../command/command-options.ts';
@@ -72,13 +72,14 @@ export const readNet = async (
   file: string,
   { net }: FileOptions,
 ): Promise<Net> => {
-  const bytes = await readFile(resolve(environment.workingDirectory, file)).catch(
-    (error: NodeJS.ErrnoException) => {
-      throw new UsageError(
-        `cannot read the net ${file}: ${error.code === 'ENOENT' ? 'it does not exist' : error.message}`,
-      );
-    },
-  );
+  let bytes: Uint8Array;
+  try {
+    bytes = readWholeFile(resolve(environment.workingDirectory, file));
+  } catch (error) {
+    if (error instanceof UnusableFileError) throw new UsageError(`the net ${file} ${error.message}`);
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw new UsageError(`cannot read the net ${file}: ${code === 'ENOENT' ? 'it does not exist' : message}`);
+  }
   return blamingFile(file, () => readPnml(bytes, net === undefined ? {} : { net }));
 };
 

@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { EncodingError, readTextFile } from '../../lib/text/index.ts';
+import { readTextFile, UnusableFileError } from '../../lib/text/index.ts';
 import { addCatalog } from '../../orchestration/operations/index.ts';
 import type { KnownCatalogs } from '../../orchestration/operations/index.ts';
 import {
@@ -54,7 +54,7 @@ const fromFiles = async (
     try {
       return await readValues(catalogIn(readTextFile(file, { isLenient: true })), file);
     } catch (error) {
-      if (error instanceof EncodingError) throw new UsageError(`${file} ${error.message}`);
+      if (error instanceof UnusableFileError) throw new UsageError(`${file} ${error.message}`);
       if (!isMissing(error)) throw error;
     }
   }

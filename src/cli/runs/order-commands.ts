@@ -1,7 +1,7 @@
 /** The commands `run`, `rerun`, `restart`, `reboot`, `update` and `cancel`: ad hoc work on nodes, without a plan file. */
 import { basename, extname, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { EncodingError, readTextFile } from '../../lib/text/index.ts';
+import { readTextFile, UnusableFileError } from '../../lib/text/index.ts';
 import {
   cancelOrders,
   cancelRun,
@@ -161,7 +161,7 @@ const readText = async (file: string, workingDirectory: string): Promise<string>
   try {
     return readTextFile(resolve(workingDirectory, file), { isLenient: true });
   } catch (error) {
-    if (error instanceof EncodingError) throw new UsageError(`the file ${file} ${error.message}`);
+    if (error instanceof UnusableFileError) throw new UsageError(`the file ${file} ${error.message}`);
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
     throw new UsageError(`the file ${file} cannot be read (${code})`);
   }

@@ -6,8 +6,8 @@
  *
  * Throwing `EndedWith` makes the command exit with that code.
  */
+import { readWholeFile, UnusableFileError } from '../../lib/text/index.ts';
 import { answerAboutTask, TaskLibrary, taskPlacesOf } from '../../orchestration/work/index.ts';
-import { readFile } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
 import {
@@ -240,10 +240,14 @@ const runScript = async (
   options: ProgramOptions,
   argumentsAfterNodes: readonly string[],
 ): Promise<void> => {
-  const content = await readFile(resolve(environment.workingDirectory, file)).catch((error: unknown) => {
+  let content: Uint8Array;
+  try {
+    content = readWholeFile(resolve(environment.workingDirectory, file));
+  } catch (error) {
+    if (error instanceof UnusableFileError) throw new UsageError(`the script ${file} ${error.message}`);
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
     throw new UsageError(`the script ${file} cannot be read (${code})`);
-  });
+  }
   const { work, payload } = scriptWork(basename(file), content, scriptArgs);
   await runProgram(environment, options, {
     name: 'script',

@@ -1,5 +1,5 @@
 /** `plan show`: lists the plans that can be run by name, and prints their files. */
-import { EncodingError, parseYaml, readTextFile, YamlError } from '../../lib/text/index.ts';
+import { parseYaml, readTextFile, YamlError, UnusableFileError } from '../../lib/text/index.ts';
 import { namedPlans, planDirectory } from '../../orchestration/operations/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { Table, escapeForTerminal } from '../command/output.ts';
@@ -11,7 +11,7 @@ const descriptionIn = (file: string): string => {
     return isMap && 'description' in data && typeof data.description === 'string' ? data.description : '';
   } catch (error) {
     if (error instanceof YamlError) return `cannot be read: ${error.problems[0] ?? ''}`;
-    if (error instanceof EncodingError) return `cannot be read: it ${error.message}`;
+    if (error instanceof UnusableFileError) return `cannot be read: it ${error.message}`;
     throw error;
   }
 };

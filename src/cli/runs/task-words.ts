@@ -1,8 +1,7 @@
 /** Parses a task's parameters from the command line: `package action=status name=nginx`. */
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { decodeText, encodingProblem } from '../../lib/text/index.ts';
+import { decodeText, encodingProblem, readWholeFile, UnusableFileError } from '../../lib/text/index.ts';
 import { isObject } from '../../lib/values/index.ts';
 import type { TaskArgument } from '../../orchestration/operations/index.ts';
 import { readTaskJson, taskJsonProblem } from '../../orchestration/plans/model/index.ts';
@@ -63,8 +62,9 @@ const paramsText = async (option: string, environment: CommandEnvironment): Prom
     bytes =
       option === '-'
         ? await buffer(standardInput(environment))
-        : readFileSync(resolve(environment.workingDirectory, option.slice(1)));
-  } catch {
+        : readWholeFile(resolve(environment.workingDirectory, option.slice(1)));
+  } catch (error) {
+    if (error instanceof UnusableFileError) throw new UsageError(`--params ${option} ${error.message}`);
     throw new UsageError(`--params ${option} cannot be read: check that it exists`);
   }
   const text = decodeText(bytes);

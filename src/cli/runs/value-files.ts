@@ -1,7 +1,7 @@
 /** Reads the file of a parameter that is written as `name=@FILE`. */
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { decodeText, encodingProblem } from '../../lib/text/index.ts';
+import { decodeText, encodingProblem, readWholeFile, UnusableFileError } from '../../lib/text/index.ts';
 import { warningPrinter } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
@@ -28,8 +28,10 @@ export const valueInFile = (
 ): string => {
   let bytes: Uint8Array;
   try {
-    bytes = readFileSync(resolve(environment.workingDirectory, path));
+    bytes = readWholeFile(resolve(environment.workingDirectory, path));
   } catch (error) {
+    if (error instanceof UnusableFileError)
+      throw new UsageError(`${path}, the file for ${name}, ${error.message}`);
     throw new UsageError(`the file for ${name} cannot be read (${codeOf(error)}): check its permissions`);
   }
   const text = decodeText(bytes);

@@ -164,13 +164,22 @@ class ReaderCollector {
   }
 }
 
+/** No more readers fit into a sealed value. A package has no such limit. */
+const valueSelectorsMax = 2048;
+
 /** Resolves names and selectors to distinct readers. A named reader without a valid certificate is an error. */
 export const findReaders = async (
   selectorTexts: readonly string[],
   trust: Trust,
   source: CertificateSource,
+  selectorsMax = valueSelectorsMax,
 ): Promise<readonly Reader[]> => {
-  const selectors = selectorTexts.map(parseSelector);
+  const distinct = [...new Set(selectorTexts)];
+  if (distinct.length > selectorsMax)
+    throw invalid(
+      `a value can be sealed for at most ${selectorsMax} readers, not ${distinct.length}: publish one for each group of them`,
+    );
+  const selectors = distinct.map(parseSelector);
   if (selectors.length === 0) throw invalid('a sealed value needs readers: name at least one');
   if (trust.authorities.length === 0)
     throw new FuturestoreError(

@@ -179,7 +179,7 @@ export class Seals {
     names: readonly string[],
     source: CertificateSource,
   ): Promise<Uint8Array> {
-    const readers = await findReaders(names, this.#credentials().trust(), source);
+    const readers = await findReaders(names, this.#credentials().trust(), source, Infinity);
     return Buffer.from(JSON.stringify(await encrypt(content, readers, /* label */ {}, /* compress */ true)));
   }
 

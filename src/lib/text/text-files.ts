@@ -30,8 +30,11 @@ export const encodingProblem = (bytes: Uint8Array): string =>
     ? 'is not UTF-8 text (it may be binary, compressed, or UTF-16 without a byte order mark): save it as UTF-8'
     : 'is not UTF-8 text: save it as UTF-8';
 
+/** Its message continues a sentence that begins with the file's name. */
+export class UnusableFileError extends Error {}
+
 /** The message is meant to follow the file's name. */
-export class EncodingError extends Error {
+export class EncodingError extends UnusableFileError {
   readonly isBinary: boolean;
 
   constructor(bytes: Uint8Array) {

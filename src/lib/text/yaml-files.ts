@@ -3,12 +3,25 @@
  *
  * A place is the path of a setting as a string, such as `cluster.members[1].name`.
  */
-import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter, parseDocument, visit } from 'yaml';
+import {
+  isAlias,
+  isCollection,
+  isMap,
+  isPair,
+  isScalar,
+  isSeq,
+  LineCounter,
+  parseDocument,
+  visit,
+} from 'yaml';
 import type { Document, Node, Scalar, YAMLError } from 'yaml';
 import { placeOfPath } from './text-files.ts';
 
 /** Guards against a wrong path that names a huge file. */
 const charactersMax = 1024 * 1024;
+
+/** Much deeper data would exhaust the stack. */
+const depthMax = 100;
 
 export interface YamlFile {
   /** Plain data. Undefined if the file is empty. */
@@ -63,17 +76,26 @@ export const parseYaml = (source: string, readUnquoted?: ReadUnquoted): YamlFile
     throw new YamlError([`the file has ${source.length} characters: at most ${charactersMax} are allowed`]);
   const text = cleanYaml(source);
   const lines = new LineCounter();
-  // Only plain data: names are strings, and tags have no effect. A name that is there twice is an error.
+  // Only plain data: names are strings, and tags have no effect.
   const document = parseDocument(text, {
     schema: 'core',
-    uniqueKeys: true,
+    // The library compares each name with all earlier ones, so `repeatedNames` does this instead.
+    uniqueKeys: false,
     stringKeys: true,
     prettyErrors: true,
     lineCounter: lines,
     // With 'silent', a second document would be ignored.
     logLevel: 'error',
   });
-  const faults = syntaxErrorsOf(text, [...document.errors, ...document.warnings]);
+  if (isTooDeep(document))
+    throw new YamlError([
+      `the file is nested more than ${depthMax} levels deep: check its brackets and indentation`,
+    ]);
+  const faults = syntaxErrorsOf(text, [
+    ...document.errors,
+    ...repeatedNames(document, lines),
+    ...document.warnings,
+  ]);
   if (faults.length > 0) throw new YamlError(faults);
   const lineAt = (offset: number): number => lines.linePos(offset).line;
   const unsafe = firstUnsafeNodeProblem(document, text, lineAt);
@@ -133,8 +155,42 @@ const replaceUnquotedValues = (document: Document.Parsed, readUnquoted: ReadUnqu
   });
 };
 
+const isTooDeep = (document: Document.Parsed): boolean => {
+  let isFound = document.errors.some(({ code }) => code === 'RESOURCE_EXHAUSTION');
+  visit(document, {
+    Collection: (_key, _node, ancestors) => {
+      isFound ||= ancestors.length >= depthMax && ancestors.filter(isCollection).length >= depthMax;
+      return isFound ? visit.BREAK : undefined;
+    },
+  });
+  return isFound;
+};
+
+type SyntaxFault = Pick<YAMLError, 'linePos' | 'message'>;
+
+const repeatedNames = (document: Document.Parsed, lines: LineCounter): readonly SyntaxFault[] => {
+  const faults: SyntaxFault[] = [];
+  visit(document, {
+    Map: (_key, { items }) => {
+      const names = new Set<unknown>();
+      for (const { key } of items) {
+        if (!isScalar(key)) continue;
+        if (names.has(key.value)) {
+          const at = lines.linePos(key.range?.[0] ?? 0);
+          faults.push({
+            linePos: [at],
+            message: `Map keys must be unique at line ${at.line}, column ${at.col}`,
+          });
+        }
+        names.add(key.value);
+      }
+    },
+  });
+  return faults;
+};
+
 /** Only the first fault of each line: the others follow from it. */
-const syntaxErrorsOf = (text: string, errors: readonly YAMLError[]): readonly string[] => {
+const syntaxErrorsOf = (text: string, errors: readonly SyntaxFault[]): readonly string[] => {
   const faults = new Map<number, string>();
   const lines = text.split('\n');
   for (const { linePos, message } of errors) {

@@ -44,13 +44,18 @@ export class OrchestrationError extends FuturestoreError {
   }
 }
 
+const problemsMax = 50;
+
 export class InvalidPlanError extends OrchestrationError {
   /** One line for each mistake: where it is, and what to do. */
   readonly problems: readonly string[];
 
   constructor(problems: readonly string[], reason: PlanRefusalReason = 'invalid_plan') {
-    super(reason, problems.join('\n'));
-    this.problems = problems;
+    const omitted = problems.length - problemsMax;
+    const shown =
+      omitted > 1 ? [...problems.slice(0, problemsMax), `and ${omitted} more problems`] : problems;
+    super(reason, shown.join('\n'));
+    this.problems = shown;
   }
 }
 

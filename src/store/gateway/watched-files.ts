@@ -1,6 +1,6 @@
 /** Detects files that are replaced while the process runs, by polling. */
 import { statSync } from 'node:fs';
-import { EncodingError, readTextFile } from '../../lib/text/index.ts';
+import { readTextFile, UnusableFileError } from '../../lib/text/index.ts';
 
 /** The part of the file system that is needed here, so that tests can replace it. */
 export interface FileReader {
@@ -24,7 +24,7 @@ export const fileReader: FileReader = {
     try {
       return readTextFile(path);
     } catch (error) {
-      throw error instanceof EncodingError ? new Error(`${path} ${error.message}`) : error;
+      throw error instanceof UnusableFileError ? new Error(`${path} ${error.message}`) : error;
     }
   },
 };

@@ -12,6 +12,9 @@ module PuppetX
     # While a Puppet run is blocked, reports to the cluster what it waits for and which keys it will publish afterwards. The cluster uses
     # these reports to detect deadlocks, and notifies one of the nodes involved.
     class Waiting
+      # For the refusals that last. The record is invalid if it has too many waits.
+      ADVICE = { 'PERMISSION_DENIED' => 'futurestore acl upgrade adds the rule',
+                 'INVALID_ARGUMENT' => 'detection resumes when it waits for fewer values' }.freeze
       # Many values come soon. Only a longer wait is worth the writes.
       SOON_MS = 300
 
@@ -145,11 +148,17 @@ module PuppetX
       rescue RelayUnreachable
         raise
       rescue Failure => e
-        denied = e.code == 'PERMISSION_DENIED'
-        Puppet.public_send(denied ? :warning : :debug,
-                           "Futurestore: the cluster cannot detect deadlocks that involve this Puppet run: #{e.message}" \
-                           "#{' (futurestore acl upgrade adds the rule)' if denied}")
+        report_undetected(e)
         !e.unanswered?
+      end
+
+      def report_undetected(failure)
+        advice = ADVICE[failure.code]
+        text = "Futurestore: the cluster cannot detect deadlocks that involve this Puppet run: #{failure.message}"
+        return Puppet.debug(text) if advice.nil? || @reported == failure.code
+
+        @reported = failure.code
+        Puppet.warning("#{text} (#{advice})")
       end
 
       def wait(resource, need)

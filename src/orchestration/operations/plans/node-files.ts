@@ -1,6 +1,6 @@
 /** Reads node lists: files with one name or selector per line. */
 import { resolve } from 'node:path';
-import { EncodingError, readTextFile } from '../../../lib/text/index.ts';
+import { readTextFile, UnusableFileError } from '../../../lib/text/index.ts';
 import { OrchestrationError } from '../errors.ts';
 
 const quotedString = /"[^"]*"|'[^']*'/.source;
@@ -23,7 +23,7 @@ export const readNodeFile = (path: string, root: string): readonly string[] => {
   try {
     text = readTextFile(resolve(root, path));
   } catch (error) {
-    if (error instanceof EncodingError)
+    if (error instanceof UnusableFileError)
       throw new OrchestrationError('invalid_request', `${path} ${error.message}`);
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
     throw new OrchestrationError(

@@ -1,9 +1,10 @@
 /** Plans, scripts, tasks and node lists in a directory, such as the checkout of a control repository. */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, dirname, extname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { readWholeFile, UnusableFileError } from '../../../lib/text/index.ts';
 import { TaskLibrary, taskPlacesOf } from '../../work/index.ts';
-import { OrchestrationError } from '../errors.ts';
+import { InvalidPlanError, OrchestrationError } from '../errors.ts';
 import { readNodeFile } from './node-files.ts';
 import type { OpenedPlan, PlanSource } from './plan-source.ts';
 import { sourceCommit } from './source-commit.ts';
@@ -120,13 +121,19 @@ const openPlan = (nameOrPath: string, root: string, options: PlanDirectoryOption
     read: (plan) => {
       const path = pathOf(plan);
       if (path === undefined) return undefined;
-      return { file: isBuiltIn(path) ? basename(path) : relative(root, path), content: readFileSync(path) };
+      const file = isBuiltIn(path) ? basename(path) : relative(root, path);
+      try {
+        return { file, content: readWholeFile(path) };
+      } catch (error) {
+        throw error instanceof UnusableFileError ? new InvalidPlanError([`${file} ${error.message}`]) : error;
+      }
     },
     commit: (onProblem) => (isBuiltIn(pathOf(name)) ? undefined : sourceCommit(directory, onProblem)),
     script: (path, planFile) => {
       try {
-        return readFileSync(resolve(root, dirname(planFile), path));
+        return readWholeFile(resolve(root, dirname(planFile), path));
       } catch (error) {
+        if (error instanceof UnusableFileError) return `the script ${path} ${error.message}`;
         const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
         return `the script ${path} cannot be read (${code}): the path is relative to the plan`;
       }

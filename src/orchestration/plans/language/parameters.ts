@@ -212,6 +212,18 @@ const wholeResultReference = /^\$(?<step>[a-z0-9][\w-]*)\.(?<path>[\w-]+(?:\.[\w
 /** A string that is only `$name` or `${name}`. */
 const wholeParameterReference = /^\$(?:(?<bare>[a-z][a-z0-9_]*)|\{(?<braced>[^}]*)\})$/i;
 
+/** For the values that one step inserts. Sub-plans that each repeat their argument would otherwise multiply it without a bound. */
+const insertedMebibytesMax = 16;
+/** What an item of a list or map counts for, besides its text. */
+const itemBytes = 64;
+
+const sizeOf = (value: unknown): number => {
+  if (typeof value === 'string') return value.length;
+  if (value instanceof Interpolated) return value.text.length;
+  if (!isList(value) && !isMap(value)) return 0;
+  return Object.values(value).reduce<number>((sum, item) => sum + itemBytes + sizeOf(item), 0);
+};
+
 /**
  * Substitutes parameters in a value, recursively. A string that is only `$name` becomes the parameter's value, of any type; inside
  * a longer string, the value is inserted as text. If `build` is in `steps`, `$build.url` refers to that step's result.
@@ -222,10 +234,11 @@ export const substitute = (
   parameterNames: readonly string[],
   steps: ReadonlySet<unknown>,
   isPlaceholder: PlaceholderTest,
+  room = { bytes: insertedMebibytesMax * 2 ** 20 },
 ): unknown => {
   const { value, raw } = part;
   const inMember = (member: YamlPart): unknown =>
-    substitute(member, values, parameterNames, steps, isPlaceholder);
+    substitute(member, values, parameterNames, steps, isPlaceholder, room);
   if (isList(value)) return part.items().map(inMember);
   if (isMap(value)) return Object.fromEntries(part.fields().map(([name, field]) => [name, inMember(field)]));
   if (typeof value !== 'string' || !value.includes('$')) return raw;
@@ -236,7 +249,15 @@ export const substitute = (
 
   if (value.includes('$$'))
     part.reportWarning('$$ stands for a single dollar sign: write ${$} to make that clear');
-  const lookUp = (name: string): unknown => lookUpOrReport(name, part, values, parameterNames, steps);
+  const lookUp = (name: string): unknown => {
+    if (room.bytes < 0) return undefined;
+    const found = lookUpOrReport(name, part, values, parameterNames, steps);
+    room.bytes -= sizeOf(found);
+    if (room.bytes >= 0) return found;
+    return part.reportProblem(
+      `with $${name}, the parameters in this step exceed ${insertedMebibytesMax} MiB: insert them less often, or send a file`,
+    );
+  };
   const { bare, braced } = wholeParameterReference.exec(value)?.groups ?? {};
   const parameterName = bare ?? braced;
   if (parameterName === undefined) return interpolate(part, value, lookUp, isPlaceholder);
