@@ -18,7 +18,9 @@ describe('on a real server', () => {
   const all = [...published, 'payroll/address', 'shared/addresses/mail'];
   beforeAll(async () => {
     rig = await Rig.start();
-    await Promise.all([...all, 'shared/port'].map((key) => rig.admin.resolve(key, 'here')));
+    await Promise.all(
+      [...all, 'shared/port', 'nodes/db1/in/old'].map((key) => rig.admin.resolve(key, 'here')),
+    );
   });
   afterAll(() => rig.close());
 
@@ -29,6 +31,9 @@ describe('on a real server', () => {
     ['out/address', published],
     ['nodes/db*/out/', published.slice(0, 1)],
     ['nodes/*/out/address', published.slice(0, 1)],
+    ['nodes/*/out/address/', published.slice(0, 1)],
+    ['db1', published.slice(0, 1)],
+    ['db1/', ['nodes/db1/in/old', ...published.slice(0, 1)]],
     ['no-such-name', []],
   ])('%s finds its keys, with their values', async (filter, keys) => {
     const page = await readKeyPage(rig.admin, { filter, after: '' }, undefined);

@@ -35,6 +35,14 @@ const laterStepMs = 250;
 /** The largest page that the servers give. */
 const keysPerRequest = 1000;
 
+/** A node's name finds its values, which its many orders and runs would bury. A text with a slash finds those too. */
+const matcherOf = (text: string): ((key: string) => boolean) => {
+  const matches = wildcardMatcher(`*${text.toLowerCase()}*`);
+  const searchedPart = (key: string): string =>
+    /[/*]/.test(text) ? `${key}/` : key.replace(/^nodes\/[^/]+\/(?!out\/)/, '');
+  return (key) => matches(searchedPart(key).toLowerCase());
+};
+
 class Scan {
   readonly #query: KeyQuery;
   readonly #matches: (key: string) => boolean;
@@ -45,7 +53,7 @@ class Scan {
 
   constructor(query: KeyQuery) {
     this.#query = query;
-    this.#matches = wildcardMatcher(`*${query.text.toLowerCase()}*`);
+    this.#matches = matcherOf(query.text);
     this.#patterns = [...query.patterns];
     this.#cursor = query.after;
   }
@@ -63,7 +71,7 @@ class Scan {
       reader.list(pattern, { after: this.#cursor, limit: keysPerRequest, timeoutMs }),
     );
     const listed = page?.futures.map(({ key }) => key) ?? [];
-    const matching = listed.filter((key) => this.#matches(key.toLowerCase()));
+    const matching = listed.filter((key) => this.#matches(key));
     const { keys, denied, searchedCount } = this.found;
     if (page === undefined && denied.length === 0) this.#patterns.push(...fallbacks);
     this.found = {
