@@ -82,6 +82,7 @@ function commonSuffixLength(a: string, b: string, prefixLength: number): number 
 /** The edit distance between two segments. Undefined if they differ by more than a typo. */
 function typoDistance(a: string, b: string): number | undefined {
   if (a === b) return 0;
+  if (a.length === b.length && a.toLowerCase() === b.toLowerCase()) return 1;
   // Two edits would turn a short segment into a different word.
   const isShort = Math.max(a.length, b.length) < 6;
   const editsMax = isShort ? 1 : 2;

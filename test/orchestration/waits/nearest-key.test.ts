@@ -13,6 +13,7 @@ describe('the nearest key', () => {
   test.each([
     ['nodes/db1/out/prot', 'nodes/db1/out/port'],
     ['nodes/db1/out/Port', 'nodes/db1/out/port'],
+    ['nodes/web1/out/ADDRESS', 'nodes/web1/out/address'],
     ['nodes/db3/out/port', 'nodes/db1/out/port'],
     ['node/db2/out/port', 'nodes/db2/out/port'],
     ['nodes/db1/out/posgres/adress', 'nodes/db1/out/postgres/address'],
