@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { entryErrorsOf, errorsOf, requirementOf } from '../../../src/dashboard/page/state/form-texts.ts';
-import { inputsOf, parametersOf } from '../../../src/dashboard/page/state/plan-form.ts';
+import { inputsOf, overriddenDefaults, parametersOf } from '../../../src/dashboard/page/state/plan-form.ts';
 import { parameterInput } from '../../../src/orchestration/plans/analysis/index.ts';
 
 const field = (name: string, type: string) => ({ name, input: parameterInput(type) });
@@ -74,4 +74,17 @@ test('running again sends the same values, and names those that the form would c
       inputs: new Map(),
       dropped: ['x'],
     });
+});
+
+test('a run of an earlier version keeps its values, except fixed ones, and those unlike the defaults are named', () => {
+  const fields = [
+    field('version', 'String'),
+    { ...field('channel', 'String'), default: 'lts' },
+    { ...field('colour', 'String'), default: 'blue' },
+  ];
+  const values = { version: '1.0', channel: 'stable', colour: 'blue', stage: 'production' };
+  const recorded = Object.entries(values).map(([name, text]) => ({ name, text }));
+  const { inputs, dropped } = inputsOf(fields, recorded, { stage: 'test' });
+  expect([Object.fromEntries(inputs), dropped]).toEqual([{ version: '1.0', channel: 'stable' }, []]);
+  expect(overriddenDefaults(fields, recorded)).toEqual(['channel']);
 });

@@ -119,17 +119,27 @@ export const carriedOver = (
   return { inputs, dropped: filled.map(({ name }) => name).filter((name) => !inputs.has(name)) };
 };
 
-/** Fills the form with an earlier run's values, except those that a new run gets anyway: a default, or one of the plan's `fixed` values. */
+const defaultTextsOf = (parameters: readonly FormParameter[]): ReadonlyMap<string, string> =>
+  new Map(parameters.flatMap((one) => ('default' in one ? [[one.name, valueText(one.default)]] : [])));
+
+/** The names of the earlier values that differ from today's defaults. A run does not record whether they were typed, or the defaults then. */
+export const overriddenDefaults = (
+  parameters: readonly FormParameter[],
+  recorded: readonly RunParameter[],
+): readonly string[] => {
+  const defaults = defaultTextsOf(parameters);
+  return recorded.flatMap(({ name, text }) => ((defaults.get(name) ?? text) === text ? [] : name));
+};
+
+/** Fills the form with an earlier run's values, except for a default, and for the parameters that the plan fixes. */
 export const inputsOf = (
   parameters: readonly FormParameter[],
   recorded: readonly RunParameter[],
   fixed: Readonly<Record<string, unknown>> = {},
 ): FormContent => {
-  const presets = new Map(Object.entries(fixed));
-  for (const parameter of parameters)
-    if ('default' in parameter) presets.set(parameter.name, parameter.default);
+  const defaults = defaultTextsOf(parameters);
   const earlier = recorded.filter(
-    ({ name, text }) => !presets.has(name) || valueText(presets.get(name)) !== text,
+    ({ name, text }) => !Object.hasOwn(fixed, name) && defaults.get(name) !== text,
   );
   const inputs = new Map<string, string>();
   for (const { name, text } of earlier) {

@@ -13,6 +13,7 @@ import { Drafts } from '../state/drafts.ts';
 import {
   carriedOver,
   inputsOf,
+  overriddenDefaults,
   isRequired,
   parametersOf,
   valueText,
@@ -80,8 +81,12 @@ const originText = (
   const version = earlier?.publication?.version;
   if (version === undefined) return `The parameters of run ${run} are not available.`;
   const dryRunNote = earlier?.isNoop === true ? ', which was a dry run' : '';
-  const versionNote = version === published.version ? '' : ' The plan has been published again since then.';
-  return `The values are those of run ${run}${dryRunNote}.${versionNote}`;
+  const origin = `The values are those of run ${run}${dryRunNote}.`;
+  if (version === published.version) return origin;
+  const names = overriddenDefaults(published.parameters, earlier?.parameters ?? []);
+  const defaultsNote =
+    names.length === 0 ? '' : ` Its defaults now differ from that run in: ${names.join(', ')}.`;
+  return `${origin} The plan has been published again since then.${defaultsNote}`;
 };
 
 /** The values come from the stored run and never from the URL, so that a link cannot supply or reveal any. */
