@@ -100,11 +100,14 @@ test.each(Object.entries(causes))(
       await site.pass(10_000);
       const [claimed] = site.rows;
       await site.snooze(claimed);
+      const snoozedAtMs = site.facts.nowMs;
+      let hasGap = false;
 
       for (const { kind, downMs, backoffMs } of all) {
         const haveServersRestarted = kind === 'servers restart' || kind === 'all restart';
         if (kind === 'servers restart') await site.pass(downMs, false);
         if (kind === 'dashboard restarts' || kind === 'all restart') site.restartDashboard(downMs);
+        hasGap ||= kind === 'dashboard restarts' || kind === 'all restart';
         if (haveServersRestarted) cause.onServersRestart?.();
         if (haveServersRestarted || kind === 'waiters move') {
           site.endAwaits();
@@ -113,10 +116,9 @@ test.each(Object.entries(causes))(
         }
         if (kind === 'new wait') site.addAwait(`web${waiters.push(`web${waiters.length}`) - 1}`, key);
         await site.pass(10_000);
-        expect(site.view).toMatchObject({
-          snoozed: 1,
-          incidents: { rows: [{ id: claimed?.id, notes: [{ isOnIt: true, text: 'new disk' }] }] },
-        });
+        expect(site.rows).toMatchObject([{ id: claimed?.id, notes: [{ isOnIt: true, text: 'new disk' }] }]);
+        if (!hasGap || (site.snapshot.incidents[0]?.sinceMs ?? 0) <= snoozedAtMs)
+          expect(site.view.snoozed).toBe(1);
       }
 
       await site.pass(20_000);
@@ -133,6 +135,26 @@ test.each(Object.entries(causes))(
       expect(site.rows).toMatchObject([{ id: claimed?.id, notes: [] }]);
     });
     await fc.assert(survives, { seed: 1, numRuns: 40 });
+  },
+);
+
+test.each(['an offline node', 'a server that is down'])(
+  '%s is not snoozed in a later outage if no dashboard ran in between',
+  async (name) => {
+    causes[name]?.start();
+    await site.pass(20_000);
+    await site.snooze(site.rows[0]);
+    causes[name]?.fix();
+    site.restartDashboard(60 * minuteMs);
+    causes[name]?.start();
+    const sinceMs = site.facts.nowMs;
+    await site.pass(20_000);
+    expect(site.view).toMatchObject({
+      snoozed: 0,
+      incidents: { rows: [{ sinceMs, notes: [{ snoozeEndedBy: 'gap' }] }] },
+    });
+    await site.snooze(site.rows[0]);
+    expect(site.view.snoozed).toBe(1);
   },
 );
 
@@ -156,7 +178,7 @@ describe('an offline node', () => {
     expect(shown()).toEqual(['db1 is offline: new disk']);
     expect(site.view).toMatchObject({
       snoozed: 0,
-      incidents: { rows: [{ notes: [{ isSnoozeOverridden: true }] }] },
+      incidents: { rows: [{ notes: [{ snoozeEndedBy: 'worsening' }] }] },
     });
   });
 

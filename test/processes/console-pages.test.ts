@@ -150,9 +150,7 @@ describe.skipIf(chromiumFile === undefined)('the pages', () => {
       return vera.locator('main').innerText();
     };
     expect(await search('vera')).toContain('No runs match');
-    await expect
-      .poll(() => search('rose'))
-      .toMatch(/deploy\s+version: 2\.4 · colour: green[^]*\sok\s+dora/);
+    await expect.poll(() => search('rose')).toMatch(/deploy\s+version: 2\.4 · colour: green[^]*\sok\s+dora/);
     expect(await search('dora')).not.toContain('refused a request');
     await expect.poll(() => search('rose')).toContain('deploy');
     await shows(vera, 'Export all matches');

@@ -53,8 +53,8 @@ export interface IncidentNote {
   readonly snoozedUntilMs?: number;
   /** The nodes that the incident has affected only since the note was written: 'web3 and web4'. */
   readonly excludes?: string;
-  /** The note has a snooze that no longer applies, because the incident has got worse. */
-  readonly isSnoozeOverridden?: true;
+  /** The note has a snooze that no longer applies: the incident has got worse, or may have ended while nobody was recording. */
+  readonly snoozeEndedBy?: 'worsening' | 'gap';
 }
 
 /** One occurrence of an incident. */

@@ -392,6 +392,7 @@ export class ClusterSource implements Source {
   /** The incidents to record. Undefined for a restricted viewer, who would mistake hidden incidents for resolved ones. */
   #observeIncidents({ facts, snapshot }: ClusterData): ObservedIncidents | undefined {
     if (facts.isLimited || !facts.history.isLoaded || !this.#offers.mayRecordIncidents) return undefined;
+    facts.noteRecording();
     // While subscriptions are down, their data may be stale. Only server incidents stay current, because the status is polled.
     const isCurrent = this.#disconnection === undefined && facts.isCaughtUp;
     const incidents = isCurrent ? snapshot.incidents : snapshot.incidents.filter(isAboutServers);

@@ -50,7 +50,7 @@ export class IncidentSite {
     for (const fact of this.stored.values().map(historyFactOf))
       if (fact?.kind === 'record') records.set(fact.id, fact.record);
       else if (fact?.kind === 'note') notes.set(fact.id, new Map([[fact.note.who, fact.note]]));
-    this.facts.history = { records, notes, isLoaded: true };
+    this.facts.history = { ...this.facts.history, records, notes };
   }
 
   /** Writes a key as another release of the dashboard would. */
@@ -108,6 +108,7 @@ export class IncidentSite {
   async pass(forMs: number, isWhole = true): Promise<void> {
     for (const endMs = this.facts.nowMs + forMs; this.facts.nowMs < endMs;) {
       this.facts.nowMs += tickMs;
+      this.facts.history = { recordedSinceMs: this.facts.nowMs, ...this.facts.history };
       const { snapshot } = this;
       await recordOnce(this.#tracker, {
         client: this.#client,
@@ -121,6 +122,7 @@ export class IncidentSite {
   restartDashboard(downMs: number): void {
     this.facts.nowMs += downMs;
     this.#tracker = new IncidentTracker();
+    this.facts.history = { ...this.facts.history, recordedSinceMs: this.facts.nowMs };
     for (const subject of this.facts.troubleSince.keys())
       this.facts.troubleSince.set(subject, this.facts.nowMs);
   }

@@ -125,7 +125,7 @@ const BlockedNodes = ({ nodes: { total, first } }: { readonly nodes: NameSample 
 );
 
 const NoteText = ({
-  note: { who, atMs, isOnIt, text, snoozedUntilMs, excludes, isSnoozeOverridden },
+  note: { who, atMs, isOnIt, text, snoozedUntilMs, excludes, snoozeEndedBy },
 }: {
   readonly note: IncidentNote;
 }): JSX.Element => (
@@ -145,7 +145,8 @@ const NoteText = ({
           , not for <bdi>{excludes}</bdi>
         </>
       )}
-      {isSnoozeOverridden === true && ', no longer snoozed because the incident got worse'}
+      {snoozeEndedBy === 'worsening' && ', no longer snoozed because the incident got worse'}
+      {snoozeEndedBy === 'gap' && ', no longer snoozed because this may be a new occurrence'}
     </span>
     {text !== '' && (
       <>

@@ -289,6 +289,12 @@ export class ClusterFacts implements Facts {
     return this.#history;
   }
 
+  /** Notes the time of the first call. */
+  noteRecording(): void {
+    if (this.#history.recordedSinceMs === undefined)
+      this.#history = { ...this.#history, recordedSinceMs: this.nowMs };
+  }
+
   get troubleSince(): ReadonlyMap<string, number> {
     return this.#polledStatus.troubleSince;
   }

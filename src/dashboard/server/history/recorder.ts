@@ -21,6 +21,8 @@ export interface HistoryFacts {
   readonly notes: ReadonlyMap<string, ReadonlyMap<string, Note>>;
   /** Whether the history has been loaded. False if the viewer may not read it. */
   readonly isLoaded: boolean;
+  /** Since when this process has been recording. Before that, an incident may have ended and returned without a trace. */
+  readonly recordedSinceMs?: number;
 }
 
 /** `present` lists the active incidents to record. `isWhole` is false if some data could not be read. */

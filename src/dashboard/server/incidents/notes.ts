@@ -40,14 +40,18 @@ export const notesOf = (inputs: Inputs, incident: Incident): readonly IncidentNo
   const fromMs = notesFromMs({ ...symptoms[0], sinceMs }, history.records.get(id)?.times ?? []);
   const notes = [...formerNotesOf(inputs, incident), ...(history.notes.get(id)?.values() ?? [])];
   const byAuthor = new Map(notes.filter(({ atMs }) => atMs >= fromMs).map((note) => [note.who, note]));
-  return [...byAuthor.values()].map((note) => shownNote(note, incident));
+  const isUnbroken = ({ atMs }: Note): boolean =>
+    atMs >= Math.min(incident.sinceMs ?? 0, history.recordedSinceMs ?? Infinity);
+  return [...byAuthor.values()].map((note) => shownNote(note, incident, isUnbroken(note)));
 };
 
-const shownNote = (note: Note, incident: Incident): IncidentNote => {
+/** `isUnbroken`: the incident is known to have lasted since the note. Otherwise a snooze could hide a new outage. */
+const shownNote = (note: Note, incident: Incident, isUnbroken: boolean): IncidentNote => {
   const { who, atMs, isOnIt, text, snoozedUntilMs, nodes, wasWarning } = note;
   const seen = new Set(nodes);
   const unseen = nodes === undefined ? [] : nodesOf(incident).filter((node) => !seen.has(node));
   const hasWorsened = unseen.length > 0 || (wasWarning === true && !isWarning(incident));
+  const snoozeEndedBy = hasWorsened ? 'worsening' : isUnbroken ? undefined : 'gap';
   return {
     id: who,
     who,
@@ -55,6 +59,7 @@ const shownNote = (note: Note, incident: Incident): IncidentNote => {
     isOnIt,
     text,
     ...(unseen.length > 0 && { excludes: nameRangesText(unseen) }),
-    ...(snoozedUntilMs !== undefined && (hasWorsened ? { isSnoozeOverridden: true } : { snoozedUntilMs })),
+    ...(snoozedUntilMs !== undefined &&
+      (snoozeEndedBy === undefined ? { snoozedUntilMs } : { snoozeEndedBy })),
   };
 };

@@ -51,7 +51,10 @@ export const incidentRow = (inputs: Inputs, incident: ListedIncident): IncidentR
   const { id, symptoms, blocked, sinceMs, failsAtMs } = incident;
   const [rootCause, ...others] = symptoms;
   const shownSymptoms = symptoms.slice(0, symptomsMax);
-  const record = inputs.facts.history.records.get(id);
+  const { records, recordedSinceMs = Infinity } = inputs.facts.history;
+  const stored = records.get(id);
+  // An occurrence that was opened before this process began to record may be an earlier one.
+  const record = stored !== undefined && stored.changedAtMs >= recordedSinceMs ? stored : undefined;
   // `forViewer` has more detailed texts, which the page may show but the stored history must not contain.
   const detailedRootCause = { ...rootCause, ...rootCause.forViewer };
   return {
