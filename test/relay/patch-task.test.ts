@@ -133,7 +133,7 @@ esac`,
     });
     const { said, asked } = patch(security);
     expect(said).toEqual({ _changed: true, _output: 'openssl 3.0.7-27.el9 -> 3.0.7-28.el9\n' });
-    expect(asked).toContain('dnf -y upgrade --security openssl');
+    expect(asked).toContain('dnf --setopt=best=False upgrade -y --security openssl');
     expect(asked).toContain('dnf -q check-update --security openssl');
     program('dnf', 'echo "Error: Failed to download metadata" >&2; exit 1');
     expect(patch({})).toMatchObject({ status: 1, said: 'Error: Failed to download metadata' });

@@ -6,6 +6,7 @@
  */
 import { ifAllowed, type StoreReader } from '../../../orchestration/operations/index.ts';
 import { wildcardMatcher } from '../../../orchestration/plans/language/index.ts';
+import { publisherOfKey, valueNameOf } from '../../../protocol/keys/index.ts';
 
 export interface KeyQuery {
   /** Found anywhere in a key, regardless of case. A `*` matches any text. */
@@ -38,8 +39,10 @@ const keysPerRequest = 1000;
 /** A node's name finds its values, which its many orders and runs would bury. A text with a slash finds those too. */
 const matcherOf = (text: string): ((key: string) => boolean) => {
   const matches = wildcardMatcher(`*${text.toLowerCase()}*`);
-  const searchedPart = (key: string): string =>
-    /[/*]/.test(text) ? `${key}/` : key.replace(/^nodes\/[^/]+\/(?!out\/)/, '');
+  const searchedPart = (key: string): string => {
+    if (/[/*]/.test(text)) return `${key}/`;
+    return publisherOfKey(key) === undefined ? valueNameOf(key) : key;
+  };
   return (key) => matches(searchedPart(key).toLowerCase());
 };
 
