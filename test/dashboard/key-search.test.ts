@@ -19,7 +19,7 @@ describe('on a real server', () => {
   beforeAll(async () => {
     rig = await Rig.start();
     await Promise.all(
-      [...all, 'shared/port', 'nodes/db1/orders/r1/s.1'].map((key) => rig.admin.resolve(key, 'here')),
+      [...all, 'shared/port', 'nodes/db1/orders/r1/s.1/result'].map((key) => rig.admin.resolve(key, 'here')),
     );
   });
   afterAll(() => rig.close());
@@ -33,7 +33,7 @@ describe('on a real server', () => {
     ['nodes/*/out/address', published.slice(0, 1)],
     ['nodes/*/out/address/', published.slice(0, 1)],
     ['db1', published.slice(0, 1)],
-    ['db1/', ['nodes/db1/orders/r1/s.1', ...published.slice(0, 1)]],
+    ['db1/', ['nodes/db1/orders/r1/s.1/result', ...published.slice(0, 1)]],
     ['no-such-name', []],
   ])('%s finds its keys, with their values', async (filter, keys) => {
     const page = await readKeyPage(rig.admin, { filter, after: '' }, undefined);

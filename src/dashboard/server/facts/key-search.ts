@@ -6,7 +6,7 @@
  */
 import { ifAllowed, type StoreReader } from '../../../orchestration/operations/index.ts';
 import { wildcardMatcher } from '../../../orchestration/plans/language/index.ts';
-import { publisherOfKey, valueNameOf } from '../../../protocol/keys/index.ts';
+import { isBookkeepingKey, parseOrderKey, valueNameOf } from '../../../protocol/keys/index.ts';
 
 export interface KeyQuery {
   /** Found anywhere in a key, regardless of case. A `*` matches any text. */
@@ -41,7 +41,7 @@ const matcherOf = (text: string): ((key: string) => boolean) => {
   const matches = wildcardMatcher(`*${text.toLowerCase()}*`);
   const searchedPart = (key: string): string => {
     if (/[/*]/.test(text)) return `${key}/`;
-    return publisherOfKey(key) === undefined ? valueNameOf(key) : key;
+    return isBookkeepingKey(key) || parseOrderKey(key) !== undefined ? valueNameOf(key) : key;
   };
   return (key) => matches(searchedPart(key).toLowerCase());
 };
