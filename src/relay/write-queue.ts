@@ -281,7 +281,7 @@ export class WriteQueue {
   }
 
   /**
-   * Writes a reply for a remote client that has asked this node for data, such as a part of an order's output. Replies are queued one at a
+   * Writes a reply for a remote client that has asked this node for data, such as a task's description. Replies are queued one at a
    * time, so that they cannot crowd out the node's own writes. They are volatile, because the client asks again if one is lost.
    */
   reply(operation: Operation, signal: AbortSignal): Promise<void> {

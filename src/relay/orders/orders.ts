@@ -147,7 +147,7 @@ const createParts = (
   logMissingRule: (key: string) => void,
 ): { readonly services: OrderServices; readonly taskQuestions: TaskQuestions } => {
   const { host, state, queue, uplink } = options;
-  // Replies to a client's request for output or for a task description. Unlike other queued writes, a reply does not survive a restart.
+  // Replies to a client's request for a task description. Unlike other queued writes, a reply does not survive a restart.
   const writeReply = (operation: Operation): Promise<unknown> => queue.reply(operation, stopping);
   const securityProblem = options.stateDirectoryProblem();
   const versionTrial = new VersionTrial(options, stopping);

@@ -22,10 +22,10 @@ export class Watcher {
 
   started(work: Work): void {
     const { client } = this.#program;
-    if (this.#random.chance(0.3)) hold(this.#world, check, this.#follow(work, client, 'streamed'));
+    if (this.#random.chance(0.3)) hold(this.#world, check, this.#follow(work, client));
   }
 
-  async #follow(work: Work, client: OutputClient, how: string): Promise<void> {
+  async #follow(work: Work, client: OutputClient): Promise<void> {
     const { time, operations, fail } = this.#world;
     const { life } = this.#program;
     const [order = ''] = work.orders;
@@ -34,7 +34,7 @@ export class Watcher {
     for (let parts = 0; parts < partsMax; parts += 1) {
       const part = await surely(time, life, () => cursor.next());
       if (part === undefined) continue;
-      operations.add(`part of output ${how}`);
+      operations.add('part of output streamed');
       text += Buffer.from(part.bytes).toString();
       if (!work.printed.startsWith(text))
         fail(check, `${order} has printed ${JSON.stringify(work.printed)}, not ${JSON.stringify(text)}`);

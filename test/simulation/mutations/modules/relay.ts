@@ -3,18 +3,6 @@ import type { Mutation } from '../mutation.ts';
 
 export const relayMutations: readonly Mutation[] = [
   {
-    name: 'watching-writes-past-the-queue',
-    rule: 'Watching the output of an order does not cost the relay its session.',
-    file: 'relay/orders/orders.ts',
-    find: '(operation: Operation): Promise<unknown> =>',
-    replace:
-      'async (operation) => uplink.client.batch([operation], { name: { session: uplink.session, sequence: queue.next } }) ??',
-    relays: true,
-    quick: true,
-    needs: ['isWatched'],
-    likelySeed: 4,
-  },
-  {
     name: 'window-checked-only-before-the-claim',
     rule: 'No node starts after the window, however late the answer to its claim is.',
     file: 'relay/orders/order-intake.ts',
