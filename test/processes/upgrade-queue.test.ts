@@ -25,7 +25,7 @@ const planOf = (...steps: readonly string[]): string => `lockstep: true\nsteps: 
 const plans = {
   roll: planOf(loop),
   asking: planOf(
-    work('mute', 'lb'),
+    work('mute', 'lb', ', repeat_on_resume: false'),
     '{ name: ask, approve: Go? }',
     loop,
     work('clear', 'lb', ', always: true'),
@@ -100,7 +100,7 @@ class Site {
     const { code, stdout, stderr } = await run(['plan', ...args, '--profile', profile], {
       command: this.#program,
     });
-    expect({ code, stderr }).toMatchObject({ code: 0 });
+    expect(code, stderr).toBe(0);
     return stdout.trim();
   }
 

@@ -8,13 +8,17 @@ import { buildOf, firstWithLoops, lastWithoutLoops, type OtherBuild } from '../s
 import { playNode, type PlayedNode } from '../support/played-node.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 
+const loop = 'steps: [{ name: web, plan: one, for_each: { node: web* } }]';
 const plans = {
   plain: 'steps: [{ name: web, apply: shop, targets: web*, concurrency: 1 }]',
   lockstep: `lockstep: true
 steps:
   - { name: first, apply: shop, targets: web1 }
   - { name: second, apply: shop, targets: web*, concurrency: 1 }`,
-  roll: 'steps: [{ name: web, plan: one, for_each: { node: web* } }]',
+  // Only the newest run of a plan can be resumed on a node.
+  roll: loop,
+  failing: loop,
+  recent: loop,
   one: `parameters: { node: { type: String } }
 steps:
   - { name: drain, apply: { drain: { node: $node } }, targets: lb }
@@ -109,7 +113,7 @@ class Site {
   async resume(id: string): Promise<readonly string[]> {
     this.web2.fails = undefined;
     const { code, stdout, stderr } = await this.plan(command, 'resume', id, '--json');
-    expect({ code, stderr }).toMatchObject({ code: 0 });
+    expect(code, stderr + stdout).toBe(0);
     return this.ordersOf((JSON.parse(stdout) as { run: string }).run);
   }
 }
@@ -149,8 +153,8 @@ test('failed and cancelled runs of the first build with loops are resumed after 
 }) => {
   const [, old = ''] = oldCommands(skip);
   const site = await Site.start(old);
-  const failed = await site.startUntilWeb2(old, 'roll', 'it broke');
-  const cancelled = await site.cancelled(old, old, 'roll');
+  const failed = await site.startUntilWeb2(old, 'failing', 'it broke');
+  const cancelled = await site.cancelled(old, old, 'recent');
   const longAgo = await site.cancelled(old, old, 'roll');
   await site.deleteOrders(longAgo);
   const lockstep = await site.cancelled(old, old, 'lockstep');
