@@ -168,6 +168,19 @@ test('an incident keeps its start when its waiters move to another server', asyn
   expect(site.rows).toMatchObject([{ sinceMs: nowMs }]);
 });
 
+test('the next problem of a node has its own start, even if it follows at once', async () => {
+  site.disconnect('db1');
+  site.addAwait('web1', key);
+  await site.pass(minuteMs);
+  site.connect('db1');
+  site.endAwaits();
+  expire();
+  site.addAwait('web1', key);
+  const sinceMs = site.facts.nowMs;
+  await site.pass(6000);
+  expect(site.rows).toMatchObject([{ sinceMs }]);
+});
+
 describe('an offline node', () => {
   beforeEach(() => site.disconnect('db1'));
 

@@ -53,8 +53,9 @@ export const incidentRow = (inputs: Inputs, incident: ListedIncident): IncidentR
   const shownSymptoms = symptoms.slice(0, symptomsMax);
   const { records, recordedSinceMs = Infinity } = inputs.facts.history;
   const stored = records.get(id);
-  // An occurrence that was opened before this process began to record may be an earlier one.
-  const record = stored !== undefined && stored.changedAtMs >= recordedSinceMs ? stored : undefined;
+  // The start of the node's previous problem does not count, nor one from before this process began to record.
+  const isSameProblem = stored?.times[0]?.what === rootCause.what && stored.changedAtMs >= recordedSinceMs;
+  const record = isSameProblem ? stored : undefined;
   // `forViewer` has more detailed texts, which the page may show but the stored history must not contain.
   const detailedRootCause = { ...rootCause, ...rootCause.forViewer };
   return {
