@@ -169,10 +169,10 @@ test('an incident keeps its start when its waiters move to another server', asyn
 });
 
 test('the next problem of a node has its own start, even if it follows at once', async () => {
-  site.disconnect('db1');
+  site.connect('db1');
+  site.facts.states.set(key, future(key, 'db1', { state: 'rejected' }));
   site.addAwait('web1', key);
   await site.pass(minuteMs);
-  site.connect('db1');
   site.endAwaits();
   expire();
   site.addAwait('web1', key);

@@ -183,8 +183,8 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     const { stdout } = await run(['plan', 'run', cluster.path('release.yaml'), '--no-wait', ...profile]);
     return stdout.trim().split(/\s+/).at(-1) ?? '';
   };
-  const press = async (label: string, text?: string): Promise<void> => {
-    await page
+  const press = async (label: string, text?: string, within = page.locator('body')): Promise<void> => {
+    await within
       .getByRole('button', { name: `${label}…` })
       .first()
       .click();
@@ -360,8 +360,10 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     const web3 = clientOf('web3');
     await web3.resolve('nodes/web3/runs/r3', { json: { outcome: 'failed', cause: 'the disk is full' } });
     await incident('web3 failed');
-    await page.locator('article.incident summary').first().click();
-    await press('I’m on it', 'a new disk comes at 9');
+    // The server's incident may be listed first.
+    const failure = page.locator('article.incident', { hasText: 'web3 failed' });
+    await failure.locator('summary').click();
+    await press('I’m on it', 'a new disk comes at 9', failure);
     await expect.poll(async () => (await incident('web3 failed')).text).toContain('admin is on it');
     const colleague = await startDashboard(cluster.path('admin.yaml'));
     const context = await browser.newContext();

@@ -59,6 +59,8 @@ test('The store records when a node went offline, keeps that time, and records i
   // A jump of the clock would not end the session, because the server takes it for an outage.
   const first = await site.relay({ ...options, sessionGraceMs: 2000 });
   await expect.poll(connection).toEqual({ kind: 'connected' });
+  // It has the grace period, and may be written after the connection.
+  await client.await(nodeRecordKey('web1'));
   const leftAtMs = await client.clock();
   await first.close();
   await expect.poll(connection).toMatchObject({ kind: 'away' });
