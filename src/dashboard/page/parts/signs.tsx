@@ -59,7 +59,7 @@ export function StatusIcon({ sign }: { readonly sign: IconKind }): JSX.Element {
   );
 }
 
-/** Follows a text that describes a present state. */
+/** Follows a label that describes a present state. */
 export const LastKnown = (): JSX.Element => <>{useIsOutOfDate() && ' (last known)'}</>;
 
 /** An icon with its label. */

@@ -1,5 +1,5 @@
 /**
- * Finds the keys that contain a text. The servers can only list patterns of whole segments, so this lists all keys without their values,
+ * Finds the keys that contain a string. The servers can only list patterns of whole segments, so this lists all keys without their values,
  * and keeps just the names for one page. A million keys take a thousand requests, so the scan advances in steps.
  *
  * After the first scan, the search scans again for new keys, in much shorter steps. Meanwhile it reports the last complete result.
@@ -36,11 +36,12 @@ const laterStepMs = 250;
 /** The largest page that the servers give. */
 const keysPerRequest = 1000;
 
-/** A node's name finds its values, which its many orders and runs would bury. A text with a slash finds those too. */
+/** A node's name finds its values, which its many orders and runs would bury. A filter with a slash finds those too. */
 const matcherOf = (text: string): ((key: string) => boolean) => {
   const matches = wildcardMatcher(`*${text.toLowerCase()}*`);
+  const searchesWholeKeys = /[/*]/.test(text);
   const searchedPart = (key: string): string => {
-    if (/[/*]/.test(text)) return `${key}/`;
+    if (searchesWholeKeys) return `${key}/`;
     return isBookkeepingKey(key) || parseOrderKey(key) !== undefined ? valueNameOf(key) : key;
   };
   return (key) => matches(searchedPart(key).toLowerCase());
