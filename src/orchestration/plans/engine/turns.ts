@@ -81,8 +81,14 @@ export const othersWaitForTurn = (facts: StateFacts, step: Step): boolean =>
 
 /** The failed nodes that keep all permits of the turn until they are repaired, so that no node can overtake them. Empty if one can. */
 export const nodesBlockingTurn = (facts: StateFacts, step: Step): readonly string[] => {
-  const keepers = queueOf(facts, step).filter((one) => hasTurn(one) && one.atWork?.state === 'rejected');
-  return keepers.length >= (step.turn?.atMost ?? 0) ? keepers.map(({ node }) => node) : [];
+  const queue = queueOf(facts, step);
+  const keepers = queue.filter((one) => hasTurn(one) && one.atWork?.state === 'rejected');
+  // As in `nextToGrant`, the strictest limit applies to everyone behind it.
+  const atMost = [...keepers, ...queue.filter(isWaiting)].reduce(
+    (least, { request }) => Math.min(least, request.atMost),
+    step.turn?.atMost ?? 0,
+  );
+  return keepers.length >= atMost ? keepers.map(({ node }) => node) : [];
 };
 
 /** Moves targets that already hold the turn to the front. Otherwise they would block the targets ahead of them. */

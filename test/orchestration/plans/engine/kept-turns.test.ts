@@ -4,7 +4,12 @@ import { RunWithTurns } from '../check/support/played-run.ts';
 import { plan, step } from '../support/small-plans.ts';
 
 /** `d` has failed, and has the repair's order. `c` waits for the turn in two steps. */
-const repairing = (atMost: number, beginWithinMs: number): RunWithTurns => {
+const repairing = (
+  atMost: number,
+  beginWithinMs: number,
+  limits: { readonly upgrade?: number; readonly report?: number } = {},
+): RunWithTurns => {
+  const { upgrade = atMost, report = atMost } = limits;
   const turn = { name: 'db', atMost };
   const repair = {
     turn,
@@ -15,9 +20,11 @@ const repairing = (atMost: number, beginWithinMs: number): RunWithTurns => {
     beginWithinMs,
   };
   const steps = [
-    step('upgrade', ['d'], { turn, catchErrors: true }),
+    step('upgrade', ['d'], { turn: { ...turn, atMost: upgrade }, catchErrors: true }),
     step('repair', ['d', 'c'], repair),
-    ...(atMost === 1 ? [step('report', ['c'], { turn, after: ['upgrade'] })] : []),
+    ...(report === 1
+      ? [step('report', ['c'], { turn: { ...turn, atMost: report }, after: ['upgrade'] })]
+      : []),
   ];
   const model = new RunWithTurns({ plan: plan(...steps), noop: false, skip: [] });
   model.advance();
@@ -29,6 +36,13 @@ const repairing = (atMost: number, beginWithinMs: number): RunWithTurns => {
 
 test('a node that keeps the only permit keeps its order if it starts late', () => {
   const model = repairing(1, 600_000);
+  model.nowMs += 300_000;
+  model.advance();
+  expect(model.open).toEqual(['d/repair.1']);
+});
+
+test.each(['upgrade', 'report'])('so it does if only the step %s allows a single permit', (strict) => {
+  const model = repairing(2, 600_000, { [strict]: 1 });
   model.nowMs += 300_000;
   model.advance();
   expect(model.open).toEqual(['d/repair.1']);
