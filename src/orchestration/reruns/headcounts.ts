@@ -261,12 +261,21 @@ export const headcountsOf = (
   );
 };
 
+/** For a run without a catalog, or without a draft. What it may have read must not be credited to the next run. */
+export const headcountsAfterUnknownRun = (
+  { headcounts }: NodeState,
+  hasCatalog: boolean,
+): NodeState['headcounts'] =>
+  headcounts?.map(({ duringRun = 0, ...old }) =>
+    hasCatalog ? { ...old, count: Math.max(old.count, duringRun) } : old,
+  );
+
 /** For a state that has just taken in a new catalog. Only a loss from before its compilation is applied. A regular run also ends the history. */
 export const headcountsAfterRun = (
   site: RerunSite,
   node: string,
   state: NodeState,
-  nowMs: number,
+  { isDraftLate, nowMs }: { readonly isDraftLate: boolean; readonly nowMs: number },
 ): NodeState['headcounts'] => {
   const names = new Set(
     state.inputs.flatMap(({ kind, name }) => (kind === 'question' ? [name, allNodes] : name)),
@@ -279,8 +288,9 @@ export const headcountsAfterRun = (
       const { name, isHeld, heldAtMs, isOfAddedNames } = old;
       // While the service is down, the producers may have returned unseen. Only the run's digest then shows that it has applied the loss.
       const isWatched = site.puppetDbProblem === undefined || (name !== allNodes && !site.answers.has(name));
+      // So it is after a late draft, because `duringRun` has ended with the run.
       const hasAppliedLoss =
-        (isWatched && isCompiledAfter(state, heldAtMs)) ||
+        (isWatched && !isDraftLate && isCompiledAfter(state, heldAtMs)) ||
         (name === allNodes && isHeld === true && !isRerun && !mayHaveLostRows(site, node, findings));
       if (hasAppliedLoss) return { name, count: duringRun, isOfAddedNames };
       const count = Math.max(old.count, duringRun);

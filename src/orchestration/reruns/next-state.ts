@@ -21,7 +21,7 @@ import {
 } from './breakage.ts';
 import { inputChangeOf, type Cause } from './causes.ts';
 import { presentDigest } from './compare.ts';
-import { headcountsAfterRun, headcountsOf } from './headcounts.ts';
+import { headcountsAfterRun, headcountsAfterUnknownRun, headcountsOf } from './headcounts.ts';
 import { asApplied, healthLevels, rerunAt, type NodeState, type Rerun } from './node-state.ts';
 import { hasSucceeded } from './puppet-runs.ts';
 import { awayAfterRun, hasMoved } from './real-runs.ts';
@@ -287,10 +287,9 @@ const afterRun = (
     ...resultOf(site, name, before, { run, draft }),
     oneOff,
     isRetired: undefined,
-    // What a failed compilation may have read must not be credited to the next run.
-    ...(!hasNewCatalog(run) &&
+    ...((!hasNewCatalog(run) || draft?.content === undefined) &&
       !node.runs.some(({ isRunning }) => isRunning) && {
-        headcounts: before.headcounts?.map((headcount) => ({ ...headcount, duringRun: undefined })),
+        headcounts: headcountsAfterUnknownRun(before, hasNewCatalog(run)),
       }),
     vanished: undefined,
   };
@@ -323,7 +322,7 @@ const afterRun = (
   };
   // The node still has the configuration from its last catalog.
   if (!hasNewCatalog(run)) return state;
-  return { ...state, headcounts: headcountsAfterRun(site, name, state, nowMs) };
+  return { ...state, headcounts: headcountsAfterRun(site, name, state, { isDraftLate: !isNewRun, nowMs }) };
 };
 
 /** Records how the rerun ended. A rerun is a plan run with an order for the node, whose result takes precedence over the plan run's. */

@@ -93,6 +93,17 @@ test(
         [
           'exports',
           [
+            ['lost draft', 0, 70],
+            ['key', 0, 4],
+            ['most leave', 0, 70],
+            ['all leave', 0, 70],
+            ['regular run', 0, 4],
+            ['one returns', 0, 70],
+          ],
+        ],
+        [
+          'exports',
+          [
             ['most leave', 0, 70],
             ['failed compilation', 0, 70],
             ['all leave', 0, 70],

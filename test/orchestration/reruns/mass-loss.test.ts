@@ -136,6 +136,20 @@ describe.each(Object.entries(kinds))('members that are %s', (_, membersOf) => {
     expect([site.isUpToDate('lb1'), codesOf(site)]).toEqual([true, ['current']]);
   });
 
+  test('a loss during a regular run is held although its draft arrives late', () => {
+    const { site, remove } = membersOf(20);
+    remove(...names('web', 20).slice(6));
+    site.pass(120);
+    const manifest = site.manifests.get('lb1');
+    site.add('lb1', { ...manifest, compileSeconds: 30 });
+    site.pass(2);
+    remove(...names('web', 6));
+    site.pass(15);
+    site.changeLeader();
+    site.pass(120);
+    expect([site.reruns, codesOf(site)]).toEqual([[], ['mass_loss']]);
+  });
+
   test.each([1, 2, 5])('retiring one of %i is fast', (count) => {
     const { site, remove } = membersOf(count);
     remove('web1');
