@@ -106,6 +106,20 @@ test('a kept turn does not affect the steps that have ended before its step star
   expect(sentencesOf(plan).get('restart')).toBe('the plan fails');
 });
 
+test('a kept turn holds up a step above, even behind one that the run skips', () => {
+  const turn = { name: 'galera', atMost: 1 };
+  const plan = planOf(
+    stepOf('upgrade', ['db1'], { turn }),
+    stepOf('warm', ['db1'], { require: ['upgrade'] }),
+    stepOf('smoke', ['mon1'], { after: ['warm'] }),
+    stepOf('restart', ['db2'], { turn }),
+  );
+  expect(failureEffects({ ...runOf(plan), skip: ['warm'] }).at(-1)).toEqual({
+    step: 'restart',
+    effect: 'upgrade and smoke may run; the plan fails',
+  });
+});
+
 test('a loop that only asks for approvals is not called skipped if it asks for other nodes', () => {
   const nodes = ['web1', 'web2'];
   const approve = { kind: 'approve', text: 'Go on?' } as const;

@@ -68,6 +68,9 @@ const affectedSteps = (
   const affected = new Set([failing.name]);
   /** These pass a difference on to the steps that require them, even if they are excluded. */
   const withAffectedGate = new Set<string>();
+  /** These wait for an affected step. Even an excluded one ends only after that, and so passes a hang on. */
+  const delayed = new Set<string>();
+  const isLate = (name: string): boolean => affected.has(name) || delayed.has(name);
   const anyAffected = (names: readonly string[]): boolean => names.some((name) => affected.has(name));
   const isAffected = (subject: Subject, isBelow: boolean): boolean => {
     const pair = both.map((forecasts) => forecastFor(subject, forecasts));
@@ -83,7 +86,7 @@ const affectedSteps = (
       (withAffectedGate.has(subject.name) && mayBe(fates, fate.skipped | fate.leftOut | fate.lacks)) ||
       anyAffected(subject.sources.map(({ step }) => step)) ||
       (mayBe(fates, fate.lacks) && anyAffected(subject.publishers)) ||
-      (mayEndRun && (isBelow || anyAffected([...subject.turnKeepers, ...subject.dependencies]))) ||
+      (mayEndRun && (isBelow || anyAffected(subject.turnKeepers) || delayed.has(subject.name))) ||
       (isBelow && subject.parts.some(({ done }) => done === 'maybe'))
     );
   };
@@ -97,6 +100,7 @@ const affectedSteps = (
     for (const [index, subject] of subjects.entries()) {
       if (affected.has(subject.name)) continue;
       if (subject.required.some(passesOn)) withAffectedGate.add(subject.name);
+      if (subject.dependencies.some(isLate)) delayed.add(subject.name);
       if (isAffected(subject, index > position)) affected.add(subject.name);
     }
   }
