@@ -122,12 +122,27 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
     include(iteration, stateOf(iteration));
     assert(inside.length <= concurrencyOf(step), 'more nodes would be inside a loop than it allows');
   };
+  /** Such a node leaves no trace. So it must not count as skipped when the run is stopped later, or its window closes. */
+  const stateIfFinishedWithoutOrder = (
+    iteration: PreparedIteration,
+    running: number,
+  ): IterationState | undefined => {
+    if (stop === undefined && facts.window === undefined) return undefined;
+    if (admissionOf(step, { ...counts, running }).kind !== 'now') return undefined;
+    const state = iterationState({ ...facts, stop: undefined }, iteration, context.statesOf);
+    return state.target.outcome === undefined ? undefined : state;
+  };
   let blockedState: TargetState | undefined;
   for (const iteration of stillQueued) {
     // A half-way node needs no further slot, and comes before all others in the queue.
     if (iteration.halfWay === undefined) blockedState ??= left.stateOfOthers;
     if (blockedState === undefined) {
       const running = counts.running + (iteration.halfWay === undefined ? left.slots : 0);
+      const finished = stateIfFinishedWithoutOrder(iteration, running);
+      if (finished !== undefined) {
+        include(iteration, finished);
+        continue;
+      }
       const admission = admissionOf(step, { ...counts, running }, facts.window);
       if (admission.kind === 'never') blockedState = skippedState(admission.reason);
       else if (stop !== undefined) blockedState = skippedState(stop.reason);
