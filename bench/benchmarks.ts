@@ -24,12 +24,6 @@ export const benchmarks: readonly Benchmark[] = [
   },
   { name: 'bolt', about: 'a Bolt task through a relay, and over SSH', run: () => import('./bolt/main.ts') },
   {
-    name: 'calls',
-    about:
-      'the CPU time of a call of the command or the library, in this build and others ([--quick] [BUILD…])',
-    run: () => import('./calls.ts'),
-  },
-  {
     name: 'console',
     about: 'a console with a large site, while people watch and nodes finish runs',
     run: () => import('./console/main.ts'),
@@ -70,19 +64,9 @@ export const benchmarks: readonly Benchmark[] = [
     run: () => import('./overload/main.ts'),
   },
   {
-    name: 'placeholders',
-    about: 'a large Puppet catalog with placeholders, and with literal values (--rounds, --against MODULE)',
-    run: () => import('./placeholders/main.ts'),
-  },
-  {
-    name: 'plan-check',
-    about: 'the CPU time of plan check for large plans, in this build and others ([--rounds N] [BUILD…])',
-    run: () => import('./plans/check.ts'),
-  },
-  {
     name: 'plans',
     about:
-      'plans on thousands of simulated nodes, and what finished runs cost (--other-writes, --finished-runs, --runs, --for-each, --history)',
+      'plans on thousands of simulated nodes, and what finished runs cost (--other-writes, --finished-runs, --runs, --history)',
     run: () => import('./plans/main.ts'),
   },
   {
@@ -105,5 +89,10 @@ export const benchmarks: readonly Benchmark[] = [
       await import('./orchestration/main.ts');
       await import('./orchestration/command.ts');
     },
+  },
+  {
+    name: 'wide',
+    about: 'every feature at a usual size and at ten times that, beside etcd (--help)',
+    run: () => import('./wide/main.ts'),
   },
 ];

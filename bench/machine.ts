@@ -97,6 +97,12 @@ export const processorSeconds = (pids: readonly number[]): number => {
   return ticks / ticksPerSecond;
 };
 
+/** The processor time of the children that the process has waited for, with theirs. */
+export const endedChildrenSeconds = (pid: number): number => {
+  const [user = 0, system = 0] = statOf(pid).slice(13, 15).map(Number);
+  return (user + system) / ticksPerSecond;
+};
+
 /** The resident memory of all these processes, in bytes. */
 export const residentBytes = (pids: readonly number[]): number => {
   let pages = 0;

@@ -164,7 +164,7 @@ try {
     const { topic, marker } = pages[index % pages.length] as (typeof pages)[number];
     firstTimes.push(
       await timed(async () => {
-        const watcher = await Watcher.open(rig.url, cookie, rig.ca);
+        const watcher = await Watcher.open(rig.url, { cookie, ca: rig.ca });
         rig.atEnd(() => watcher.close());
         watchers.push(watcher);
         await watcher.show(topic, marker);

@@ -11,13 +11,17 @@ export class Watcher {
     this.#socket = socket;
   }
 
-  static async open(url: string, cookie: string, ca: string): Promise<Watcher> {
+  /** A console knows a person by `cookie`, and the local dashboard by the secret of its `link`. */
+  static async open(
+    url: string,
+    { cookie = '', link, ca }: { readonly cookie?: string; readonly link?: string; readonly ca?: string },
+  ): Promise<Watcher> {
     const socket = new WebSocket(`${url.replace('http', 'ws')}/live`, {
       headers: { cookie, origin: url },
       ca,
     });
     await once(socket, 'open');
-    socket.send(JSON.stringify({ kind: 'hello', session: '' }));
+    socket.send(JSON.stringify({ kind: 'hello', session: '', link }));
     await once(socket, 'message');
     return new Watcher(socket);
   }

@@ -7,8 +7,7 @@
  * Last, on a new cluster, what finished runs cost: after 300, 900 and 3,000 commands. `--finished-runs` measures only that,
  * and `--runs N` replaces the 300.
  *
- * `--for-each` measures something else instead: the cost of an order in a loop over 100 nodes, and over 1,000. So does
- * `--history`: what the leader pays to find half-way nodes.
+ * `--history` measures something else instead: what the leader pays to find half-way nodes.
  */
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -30,7 +29,6 @@ import { p99Text, percentile } from '../statistics.ts';
 import { another, type RunningFuturestore } from '../systems/futurestore.ts';
 import { FinishedRuns } from './finished-runs.ts';
 import { historyFailures, measureHistory, type HistoryPlan } from './history.ts';
-import { measureLoop } from './loops.ts';
 import { measureOtherWrites } from './other-writes.ts';
 import { measureOutputs } from './outputs.ts';
 import { stepFor } from './steps.ts';
@@ -131,24 +129,6 @@ const printFinishedRuns = async (
   }
 };
 
-const printLoops = async ({ pids }: RunningFuturestore, client: Client): Promise<void> => {
-  // Otherwise the small loop would include the servers' warm-up, and flatter the large one.
-  await measureLoop(client, pids, 200, 'warm-up');
-  const small = await measureLoop(client, pids, 100, 'small');
-  const large = await measureLoop(client, pids, 1000, 'large');
-  for (const { orders, serverMsPerOrder, elapsedMsPerOrder, compileMs, runBytes } of [small, large]) {
-    print(`${orders / 5} nodes: processor time of servers per order`, `${serverMsPerOrder.toFixed(1)} ms`);
-    print('elapsed time per order', `${elapsedMsPerOrder.toFixed(0)} ms`);
-    print('compiling the plan', `${compileMs.toFixed(0)} ms`);
-    print('size of the stored run', `${(runBytes / 1000).toFixed(0)} kB`);
-  }
-  print(
-    'processor time per order, 1,000 by 100 nodes',
-    (large.serverMsPerOrder / small.serverMsPerOrder).toFixed(2),
-    '2',
-  );
-};
-
 const printHistory = async (
   { pids }: RunningFuturestore,
   client: Client,
@@ -181,7 +161,6 @@ const { values: flags } = parseArgs({
   options: {
     'other-writes': { type: 'boolean', default: false },
     'finished-runs': { type: 'boolean', default: false },
-    'for-each': { type: 'boolean', default: false },
     history: { type: 'boolean', default: false },
     runs: { type: 'string', default: '300' },
   },
@@ -194,7 +173,6 @@ if (flags.history)
   for (const plan of ['limited', 'loop'] as const)
     for (const failures of historyFailures)
       await withCluster((cluster, client) => printHistory(cluster, client, plan, failures), 1);
-else if (flags['for-each']) await withCluster(printLoops);
 else if (!flags['finished-runs'])
   await withCluster(async (cluster, client) => {
     if (!flags['other-writes']) {
@@ -204,6 +182,6 @@ else if (!flags['finished-runs'])
     }
     await printOtherWrites(client);
   });
-if (!flags['other-writes'] && !flags['for-each'] && !flags.history) {
+if (!flags['other-writes'] && !flags.history) {
   await withCluster((cluster, client) => printFinishedRuns(cluster, client, Number(flags.runs)));
 }

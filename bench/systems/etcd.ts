@@ -20,11 +20,11 @@ import { makeCertificates, type CertificateFiles } from './certificates.ts';
 import { endProgram, pidOf, startProgram, versionOf } from './programs.ts';
 import type { RunningSystem, System } from './system.ts';
 
-const members = [0, 1, 2];
-
 interface Layout {
   readonly directory: string;
   readonly port: number;
+  /** Their indexes. */
+  readonly members: readonly number[];
   readonly files: CertificateFiles | undefined;
   /** The file with the CAs of the clients; undefined if clients have no certificates. */
   readonly clientsCa: string | undefined;
@@ -32,7 +32,7 @@ interface Layout {
 
 const separatesHttp = versionOf('etcd', ['--help'], /(--listen-client-http-urls)/) !== undefined;
 
-const startMember = ({ directory, port, files, clientsCa }: Layout, index: number): ChildProcess => {
+const startMember = ({ directory, port, members, files, clientsCa }: Layout, index: number): ChildProcess => {
   const scheme = files === undefined ? 'http' : 'https';
   const client = `${scheme}://127.0.0.1:${port + index}`;
   const peer = (at: number): string => `${scheme}://127.0.0.1:${port + 10 + at}`;
@@ -83,7 +83,7 @@ interface EtcdUsers {
 }
 
 /** `users` needs TLS. */
-const start = async (withTls: boolean, users?: EtcdUsers): Promise<RunningEtcd> => {
+const start = async (withTls: boolean, users?: EtcdUsers, members = [0, 1, 2]): Promise<RunningEtcd> => {
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-bench-etcd-'));
   const port = await freeBasePort();
   const files = withTls ? await makeCertificates(directory) : undefined;
@@ -91,7 +91,7 @@ const start = async (withTls: boolean, users?: EtcdUsers): Promise<RunningEtcd> 
   const clientsCa = users === undefined ? undefined : join(directory, 'clients.pem');
   // Each member also connects to itself as a client, with its server certificate, so its CA has to be accepted too.
   if (users !== undefined && clientsCa !== undefined) writeFileSync(clientsCa, `${ca}${users.authority}`);
-  const layout = { directory, port, files, clientsCa };
+  const layout = { directory, port, members, files, clientsCa };
   const children = members.map((index) => startMember(layout, index));
   const endpoints = members.map((index) => `${withTls ? 'https' : 'http'}://127.0.0.1:${port + index}`);
   const shown = users === undefined ? {} : { cert: users.own.certificate, key: users.own.privateKey };
@@ -154,6 +154,9 @@ export const etcd: System<RunningEtcd> = {
   version,
   start: () => start(true),
 };
+
+/** One member with TLS. */
+export const startSingleEtcd = (): Promise<RunningEtcd> => start(true, undefined, [0]);
 
 const usersAtOnce = 32;
 

@@ -1,11 +1,12 @@
 /** Measures what people notice without any load: a call of the command, and the start of a server. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { MeasuredRelay } from '../../test/support/measured-relay.ts';
 import { command, eventually, ProcessCluster } from '../../test/support/process-cluster.ts';
+import { endedChildrenSeconds } from '../machine.ts';
 import { versionOf } from '../systems/programs.ts';
 import type { RunningConsul } from '../systems/consul.ts';
 import type { RunningEtcd } from '../systems/etcd.ts';
@@ -17,31 +18,20 @@ const key = 'nodes/web1/out/command';
 /** With this variable, Node.js reads more authorities in each program that uses TLS. */
 const extraAuthorities = 'NODE_EXTRA_CA_CERTS';
 
-/** The processor time of all ended children, in ticks of 10 ms. */
-export const childrenMs = (): number => {
-  const [, fields = ''] = readFileSync('/proc/self/stat', 'latin1').split(') ');
-  const [user = 0, system = 0] = fields.split(' ').slice(13, 15).map(Number);
-  return (user + system) * 10;
-};
-
-export type Call = readonly [
-  program: string,
-  args: readonly string[],
-  variables?: Readonly<Record<string, string>>,
-];
+type Call = readonly [program: string, args: readonly string[], variables?: Readonly<Record<string, string>>];
 
 const onceMs = ([program, args, variables]: Call): number => {
-  const before = childrenMs();
+  const before = endedChildrenSeconds(process.pid);
   const { status, stderr } = spawnSync(program, args, {
     env: { ...process.env, [extraAuthorities]: undefined, ...variables },
     encoding: 'utf8',
   });
   if (status !== 0) throw new Error(`${program} ${args.join(' ')} failed: ${stderr}`);
-  return childrenMs() - before;
+  return 1000 * (endedChildrenSeconds(process.pid) - before);
 };
 
 /** The mean processor time of each call. The calls take turns, so that a change in the machine's speed affects all alike. */
-export const callsMs = <Name extends string>(
+const callsMs = <Name extends string>(
   { quick }: Pick<Conditions, 'quick'>,
   calls: Record<Name, Call>,
 ): Record<Name, number> => {

@@ -9,7 +9,6 @@ import { fanOutWorkload } from './fan-out.ts';
 import { floodWorkload } from './flood.ts';
 import { growthWorkload, serversWorkload } from './growth.ts';
 import { idleWorkload } from './idle.ts';
-import { manyKeysWorkloads } from './many-keys.ts';
 import { matcherWorkload } from './matcher.ts';
 import { readWorkloads } from './read.ts';
 import { relayWorkload } from './relay.ts';
@@ -28,7 +27,6 @@ export const workloads: readonly Workload[] = [
   awaitWorkload,
   idleWorkload,
   commandWorkload,
-  ...manyKeysWorkloads,
   relayWorkload,
   fanOutWorkload,
   scopedWorkload,

@@ -212,6 +212,12 @@ export class PuppetAgents {
     this.#relays.set(name, child);
   }
 
+  relayProcessId(name: string): number {
+    const pid = this.#relays.get(name)?.pid;
+    if (pid === undefined) throw new Error(`the relay of ${name} does not run`);
+    return pid;
+  }
+
   async stopRelay(name: string, signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     const child = this.#relays.get(name);
     this.#relays.delete(name);
