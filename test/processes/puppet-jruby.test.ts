@@ -7,9 +7,14 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { ConsoleKey, newConsoleKey } from '../../src/console/people/console-key.ts';
 import { answerRows, queryOfQuestion } from '../../src/orchestration/puppetdb/question-queries.ts';
 import { QuestionSecret } from '../../src/orchestration/puppetdb/question-secret.ts';
-import { steadySuffix, sumOfDigests } from '../../src/orchestration/reruns/index.ts';
+import { extendedSuffix, steadySuffix, sumOfDigests } from '../../src/orchestration/reruns/index.ts';
 import { encryptQuestions } from '../../src/relay/http/questions-route.ts';
-import { factQueries, factsAt } from '../orchestration/puppetdb/support/measured-facts.ts';
+import {
+  extendedFactQueries,
+  extendedFactsAt,
+  factQueries,
+  factsAt,
+} from '../orchestration/puppetdb/support/measured-facts.ts';
 
 const key = newConsoleKey();
 const validKeys = [
@@ -33,12 +38,17 @@ const bodies = [
   '[{"file":"a","line":1,"resource":"b","report_timestamp":"c","tags":["b","a"],"parameters":{"file":"kept"}}]',
   '[{"name":["uptime"],"value":1},{"name":false,"value":{"uptime":1}},{"path":[],"value":{"uptime":1}},{"facts.":{"uptime":1}}]',
   '[{"facts":{"href":"a","data":[1,null,{"name":"uptime","value":1}]}},{"facts":[]},{"path":["memory",0,"used"],"value":1}]',
+  '[{"name":"gce","value":[1]},{"path":["ec2_metadata","info"],"value":1},{"name":"mountpoints","value":{"/":null,"filesystem":"zfs","size":1}}]',
   ...(await fc.sample(rows, { seed: 1, numRuns: 50 })).map((sample) => JSON.stringify(sample)),
 ];
 /** HMAC hashes a key of more than 64 bytes first. */
 const answers = [
   ...bodies.map((body) => ({ query: 'inventory {}', body })),
   ...factQueries.map(({ query, rowsOf }) => ({ query, body: JSON.stringify(rowsOf(factsAt(1))) })),
+  ...extendedFactQueries.map(({ query, rowsOf }) => ({
+    query,
+    body: JSON.stringify(rowsOf(extendedFactsAt(1))),
+  })),
   { query: 'resources {}', body: '[{"title":"uptime"}]' },
 ].map((answer, index) => ({ ...answer, id: `${index}`, secret: `é${'s'.repeat(31 + index)}` }));
 
@@ -230,9 +240,12 @@ for (const [program, ...options] of [['ruby'], ['jruby', '--dev']] as const) {
           );
           return sumOfDigests(found.map(({ digest }) => digest));
         };
-        const steadyId = id + steadySuffix;
-        const digests = { steady: digestOf(steadyId, steadyId), full: digestOf(steadyId, id) };
-        return { digest: digestOf(id, id), ...(query !== 'resources {}' && { digests }) };
+        if (query === 'resources {}') return { digest: digestOf(id, id) };
+        const question = id + extendedSuffix;
+        const steadyId = question + steadySuffix;
+        // The service of 0.5 notices only the last suffix.
+        const digests = { steady: digestOf(steadyId, id + steadySuffix), full: digestOf(steadyId, steadyId) };
+        return { question, digest: digests.full, digests };
       });
       expect(result.digests).toEqual(expected);
     });

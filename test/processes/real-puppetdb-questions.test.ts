@@ -11,12 +11,18 @@ import {
 } from '../../src/orchestration/puppetdb/question-queries.ts';
 import {
   steadySuffix,
+  extendedSuffix,
   sumOfDigests,
   type AnswerRow,
   type Source,
 } from '../../src/orchestration/reruns/index.ts';
 import { compareFilter } from '../orchestration/puppetdb/support/filter-property.ts';
-import { factQueries, factsAt } from '../orchestration/puppetdb/support/measured-facts.ts';
+import {
+  extendedFactQueries,
+  extendedFactsAt,
+  factQueries,
+  factsAt,
+} from '../orchestration/puppetdb/support/measured-facts.ts';
 import { ServiceStore } from '../orchestration/puppetdb/support/service-store.ts';
 import { collectionOf, draftQuestion, secret } from '../orchestration/reruns/support/memory-puppet-db.ts';
 import { partsOfRun, type PlayedRun, type RunParts } from '../support/played-runs.ts';
@@ -192,24 +198,30 @@ describe.skipIf(missing !== undefined)("with Debian's PuppetDB", () => {
       ).toBeUndefined();
   });
 
-  test('new measurements change only the digests of the queries that name them', async () => {
-    const digestsAfter = async (facts: ReturnType<typeof factsAt>): Promise<readonly number[]> => {
-      await partsOfRun(real, 'measured', { facts }).all();
-      const digests: number[] = [];
-      for (const { query } of factQueries)
-        digests.push(
-          digestOf(await rowsOf(queryOfQuestion(JSON.stringify({ query }), steadySuffix) ?? expect.fail())),
-        );
-      return digests;
-    };
-    const [first, measured, resized] = [
-      await digestsAfter(factsAt(1)),
-      await digestsAfter(factsAt(2)),
-      await digestsAfter(factsAt(3, 2)),
-    ];
-    expect(factQueries.filter((_, at) => measured[at] !== first[at])).toEqual(
-      factQueries.filter(({ isNamed }) => isNamed),
-    );
-    expect(factQueries.filter((_, at) => resized[at] === measured[at])).toEqual([]);
-  });
+  test.each([
+    { id: steadySuffix, queries: factQueries, measure: factsAt },
+    { id: extendedSuffix + steadySuffix, queries: extendedFactQueries, measure: extendedFactsAt },
+  ])(
+    'new measurements change only the digests of the $id queries that name them',
+    async ({ id, queries, measure }) => {
+      const digestsAfter = async (facts: ReturnType<typeof factsAt>): Promise<readonly number[]> => {
+        await partsOfRun(real, 'measured', { facts }).all();
+        const digests: number[] = [];
+        for (const { query } of queries)
+          digests.push(
+            digestOf(await rowsOf(queryOfQuestion(JSON.stringify({ query }), id) ?? expect.fail())),
+          );
+        return digests;
+      };
+      const [first, measured, resized] = [
+        await digestsAfter(measure(1)),
+        await digestsAfter(measure(2)),
+        await digestsAfter(measure(3, 2)),
+      ];
+      expect(queries.filter((_, at) => measured[at] !== first[at])).toEqual(
+        queries.filter(({ isNamed }) => isNamed),
+      );
+      expect(queries.filter((_, at) => resized[at] === measured[at])).toEqual([]);
+    },
+  );
 });

@@ -1,6 +1,7 @@
 /**
- * Removes the facts that differ in every Puppet run from a query's rows, except those that the query names. The Puppet module must do exactly
- * the same (`measurements.rb`), in every release: another list needs another suffix than `steadySuffix`.
+ * Removes the facts that change by themselves from a query's rows, except those that the query names. The Puppet module must do exactly
+ * the same (`measurements.rb`), in every release. Stored digests depend on each list, so another list needs a question ID of its own: see
+ * `reruns/steady-questions.ts`.
  */
 import { isObject } from '../../lib/values/index.ts';
 
@@ -29,6 +30,20 @@ const nested = new Map<unknown, { readonly length: number; readonly keys: Path }
   ['system_profiler', { length: 2, keys: ['uptime'] }],
 ]);
 
+// The extended list adds these, and the size of a ZFS mount.
+/** Each path includes everything below it. */
+const cloudPaths = [
+  ['ec2_metadata', 'managed-ssh-keys', 'signer-cert'],
+  ['ec2_metadata', 'managed-ssh-keys', 'signer-ocsp'],
+  ['gce', 'instance', 'maintenanceEvent'],
+  ['gce', 'instance', 'remainingCpuTime'],
+  ['gce', 'instance', 'virtualClock'],
+];
+const cloudFacts: ReadonlySet<unknown> = new Set(cloudPaths.map(([fact]) => fact));
+/** EC2 describes credentials in JSON text. The rest of that text, such as the instance profile, is configuration. */
+const renewalTime = /"LastUpdated" *: *"[^"]*"/;
+const sizes: Path = ['size', 'size_bytes'];
+
 const wordsIn = (query: unknown): readonly string[] => {
   if (Array.isArray(query)) return query.flatMap(wordsIn);
   return typeof query === 'string' ? (query.match(/\w+/g) ?? []) : [];
@@ -48,9 +63,11 @@ const mapValues = (row: Row, map: (key: string, value: unknown) => unknown): Row
   Object.fromEntries(Object.entries(row).map(([key, value]) => [key, map(key, value)]));
 
 export class Measurements {
+  readonly list: 'basic' | 'extended';
   readonly #words: ReadonlySet<unknown>;
 
-  constructor(query: unknown) {
+  constructor(query: unknown, list: Measurements['list']) {
+    this.list = list;
     this.#words = new Set(wordsIn(query));
   }
 
@@ -68,8 +85,30 @@ export class Measurements {
   #without(path: Path | undefined, value: unknown): unknown {
     if (path === undefined) return value;
     if (this.#isMeasurement(path)) return null;
+    if (this.list === 'extended' && cloudFacts.has(path[0])) return this.#withoutInCloud(path, value);
     if (!isObject(value) || (path.length > 0 && !nested.has(path[0]))) return value;
-    return mapValues(value, (key, inner) => this.#without([...path, key], inner));
+    return mapValues(value, (key, inner) =>
+      this.#isZfsSize(path, value, key) ? null : this.#without([...path, key], inner),
+    );
+  }
+
+  #withoutInCloud(path: Path, value: unknown): unknown {
+    const listed = cloudPaths.find((keys) => keys.every((key, at) => key === path[at]));
+    if (listed !== undefined) return this.#isNamed(listed.at(-1)) ? value : null;
+    if (isObject(value)) return mapValues(value, (key, inner) => this.#withoutInCloud([...path, key], inner));
+    const isCredentialsInfo =
+      path[0] === 'ec2_metadata' && path.at(-1) === 'info' && typeof value === 'string';
+    return isCredentialsInfo && !this.#isNamed('LastUpdated') ? value.replace(renewalTime, '') : value;
+  }
+
+  /** A dataset's size is what it holds plus what its pool has free. Other file systems change their size only when they are resized. */
+  #isZfsSize(path: Path, mount: Row, key: string): boolean {
+    const isZfs = path.length === 2 && path[0] === 'mountpoints' && mount['filesystem'] === 'zfs';
+    return this.list === 'extended' && isZfs && sizes.includes(key) && !this.#isNamed(['mountpoints', key]);
+  }
+
+  #isNamed(keys: unknown): boolean {
+    return wordsIn(keys).every((word) => this.#words.has(word));
   }
 
   #isMeasurement(path: Path): boolean {

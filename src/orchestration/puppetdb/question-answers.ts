@@ -44,7 +44,7 @@ export const answerFrom = (
       rows: outcome.rows,
       earlierRows: question.rows,
       ...(outcome.query.hasAddedNames && { hasAddedNames: true as const }),
-      ...(outcome.query.measurements && { omitsMeasurements: true as const }),
+      ...(outcome.query.measurements?.list === 'basic' && { omitsMeasurements: true as const }),
     };
     const answer = nextAnswer(stored, result);
     if (answer.sources === stored?.sources || fits(answer)) return answer;

@@ -6,7 +6,7 @@
  * It is recorded as JSON: `{type, filter}` for a collection, or `{query}`. If the digests of its rows change, the catalog is outdated.
  */
 import { isObject } from '../../lib/values/index.ts';
-import { steadySuffix, type AnswerRow } from '../reruns/index.ts';
+import { extendedSuffix, steadySuffix, type AnswerRow } from '../reruns/index.ts';
 import { PuppetDbError } from './connection.ts';
 import { Measurements } from './measurements.ts';
 import { withoutVolatileColumns } from './question-secret.ts';
@@ -61,8 +61,10 @@ export const queryOfQuestion = (text: string, id = ''): QuestionQuery | undefine
     const { query, type, filter = null } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     const isCollection = typeof type === 'string';
     if (!isCollection && query === undefined) return undefined;
-    if (!isCollection)
-      return { query, ...(id.endsWith(steadySuffix) && { measurements: new Measurements(query) }) };
+    if (!isCollection) {
+      const list = id.endsWith(extendedSuffix + steadySuffix) ? 'extended' : 'basic';
+      return { query, ...(id.endsWith(steadySuffix) && { measurements: new Measurements(query, list) }) };
+    }
     const conditions: unknown[] = [['=', 'type', type]];
     if (filter !== null) conditions.push(expressionOf(filter));
     return { type, query: exportsQuery(['certname', 'type', 'title', 'parameters'], conditions) };

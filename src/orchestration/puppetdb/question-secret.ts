@@ -7,7 +7,6 @@
  */
 import { createDecipheriv, createHmac, timingSafeEqual } from 'node:crypto';
 import { isObject } from '../../lib/values/index.ts';
-import { steadySuffix } from '../reruns/index.ts';
 
 const ivBytes = 16;
 
@@ -56,8 +55,9 @@ export class QuestionSecret {
 
   /** The question's JSON text. Undefined if it was encrypted with another secret, or has been altered. */
   decrypt(id: string, encrypted: string): string | undefined {
-    // A question's id is a MAC of its text. It serves both as the IV and to authenticate the result.
-    const iv = Buffer.from(id.endsWith(steadySuffix) ? id.slice(0, -steadySuffix.length) : id, 'hex');
+    // A question's id is a MAC of its text. It serves both as the IV and to authenticate the result. A suffix only selects
+    // the kind of digest.
+    const iv = Buffer.from(id.replace(/-.*/s, ''), 'hex');
     if (iv.length !== ivBytes) return undefined;
     const decipher = createDecipheriv('aes-256-cbc', this.#mac('key'), iv);
     try {

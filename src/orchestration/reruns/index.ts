@@ -29,7 +29,14 @@ export { planHoldsSinceMs } from './plan-holds.ts';
 export { planRunChangePatterns, planRunIndexPatterns, planRunPatterns } from './plan-runs.ts';
 export type { PresentInput } from './present-inputs.ts';
 export { awayAfterRun, hasMoved, trialFrom, type Trial } from './real-runs.ts';
-export { recordWrite, readAnswer, readPuppetDbNodes, readQuestion, steadySuffix } from './records.ts';
+export {
+  extendedSuffix,
+  recordWrite,
+  readAnswer,
+  readPuppetDbNodes,
+  readQuestion,
+  steadySuffix,
+} from './records.ts';
 export type { Answer, Input, PuppetDbNodes, Source } from './records.ts';
 export { readServiceHealth } from './records.ts';
 export { nodeReports, type NodeReport } from './report.ts';

@@ -35,7 +35,7 @@ export interface Input {
   readonly name: string;
   /** -1 if the read failed. */
   readonly digest: number;
-  /** For a steady question whose rows have measurements: without and with those. `digest` is one of the two. */
+  /** For a steady question: for an answer with and without `omitsMeasurements`, unless both are equal. `digest` is one of the two. */
   readonly digests?: { readonly steady: number; readonly full: number } | undefined;
 }
 
@@ -44,6 +44,8 @@ export interface Input {
  * other character.
  */
 export const steadySuffix = '-steady';
+/** Precedes `steadySuffix` if the question omits the extended list of measurements. The Puppet module adds it. */
+export const extendedSuffix = '-extended';
 
 /** The inputs of one compilation. They apply once the node reports a Puppet run with that catalog. */
 export interface Draft {
@@ -141,7 +143,7 @@ export interface Answer {
   readonly anonymousRows?: number;
   /** The query does not select `certname`, but the service has. A count in the first stored format has each of these rows as a producer. */
   readonly hasAddedNames?: true;
-  /** The service knows steady questions, and this is one. */
+  /** The digests omit exactly the basic list of measurements. An answer that omits the extended list lacks this: see `steady-questions.ts`. */
   readonly omitsMeasurements?: true;
   /** The first few resources that several nodes export under one title. */
   readonly duplicates?: readonly { readonly resource: string; readonly producers: readonly string[] }[];

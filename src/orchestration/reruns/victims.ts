@@ -14,6 +14,7 @@ import { asApplied, type Breakage, type NodeState, type Suspect } from './node-s
 import { planHoldOf } from './plan-holds.ts';
 import { isReachable } from './puppet-runs.ts';
 import type { RerunSite, SiteNode } from './site.ts';
+import { withFittedInputs } from './steady-questions.ts';
 
 export interface Victim {
   readonly node: SiteNode;
@@ -53,7 +54,9 @@ const untracedPatternsOf = (site: RerunSite, suspects: readonly Suspect[]): Read
 
 export const victimsOf = (site: RerunSite, audiences: Audiences): readonly Victim[] =>
   [...site.broken].flatMap((node) => {
-    const { state, isOffline = false } = node;
+    const { isOffline = false } = node;
+    // Other nodes' states can be fitted to a new kind of answer before this one is.
+    const state = node.state && withFittedInputs(site, node.state);
     return [state?.broken, isOffline ? state?.vanished : undefined].flatMap((breakage) => {
       if (state === undefined || breakage === undefined) return [];
       const all = suspectsOf(site, state, breakage).filter((one) => isPlausible(site, audiences, one));

@@ -2,27 +2,37 @@
 import { expect, test } from 'vitest';
 import { withCertname } from '../../../src/orchestration/puppetdb/added-certname.ts';
 import { answerRows, queryOfQuestion } from '../../../src/orchestration/puppetdb/question-queries.ts';
-import { steadySuffix } from '../../../src/orchestration/reruns/index.ts';
+import { extendedSuffix, steadySuffix } from '../../../src/orchestration/reruns/index.ts';
 import { draftQuestion, secret } from '../reruns/support/memory-puppet-db.ts';
-import { factQueries, factsAt } from './support/measured-facts.ts';
+import { extendedFactQueries, extendedFactsAt, factQueries, factsAt } from './support/measured-facts.ts';
 import { pass, ServiceSite } from './support/service-site.ts';
 
-test.each(factQueries)(
-  'the digest of $query omits only the measurements that it does not name',
-  ({ query, rowsOf, isNamed = false }) => {
+const [basicId, extendedId] = [`id${steadySuffix}`, `id${extendedSuffix}${steadySuffix}`];
+
+test.each([
+  ...factQueries.map((one) => ({ ...one, facts: factsAt, steady: basicId, earlier: 'id' })),
+  ...factQueries.map((one) => ({ ...one, facts: factsAt, steady: extendedId, earlier: 'id' })),
+  ...extendedFactQueries.map((one) => ({
+    ...one,
+    facts: extendedFactsAt,
+    steady: extendedId,
+    earlier: basicId,
+  })),
+])(
+  'the digest of $query as $steady omits only the measurements that it does not name',
+  ({ query, rowsOf, isNamed = false, facts, steady, earlier }) => {
     const digestsOf = (id: string, at: number, size = 1): string =>
       answerRows(
         queryOfQuestion(JSON.stringify({ query }), id) ?? expect.fail(),
-        rowsOf(factsAt(at, size)),
+        rowsOf(facts(at, size)),
         (row) => secret.rowDigest(id, row),
       )
         .map(({ digest }) => digest)
         .join();
-    const steady = `id${steadySuffix}`;
     expect(digestsOf(steady, 2) !== digestsOf(steady, 1)).toBe(isNamed);
     if (!isNamed) expect(digestsOf(steady, 1, 2)).not.toBe(digestsOf(steady, 1));
     // An earlier module has recorded it with them.
-    expect(digestsOf('id', 2)).not.toBe(digestsOf('id', 1));
+    expect(digestsOf(earlier, 2)).not.toBe(digestsOf(earlier, 1));
   },
 );
 
@@ -64,4 +74,19 @@ test('the service names the producers of a steady question, and stores no answer
   };
   expect(await countsAfter(factsAt(2))).toEqual([2, 1]);
   expect(await countsAfter(factsAt(2, 2))).toEqual([3, 2]);
+});
+
+test('an answer that omits the extended list is not marked like one that omits the basic list', async () => {
+  const site = new ServiceSite();
+  const plain = draftQuestion('a query', { query: ['from', 'inventory', ['extract', ['facts']]] });
+  const basic = { ...plain, question: plain.question + steadySuffix };
+  const extended = { ...plain, question: plain.question + extendedSuffix + steadySuffix };
+  site.puppetDb.run('web1', {}, Date.now(), { facts: extendedFactsAt(1) });
+  await site.start([basic, extended]);
+  site.puppetDb.run('web1', {}, Date.now(), { facts: extendedFactsAt(2) });
+  await pass(5);
+  expect(site.store.answersTo(basic).map(({ omitsMeasurements }) => omitsMeasurements)).toEqual([true, true]);
+  expect(site.store.answersTo(extended)).toHaveLength(1);
+  expect(site.store.answerTo(extended)).not.toHaveProperty('omitsMeasurements');
+  expect(site.sourceOf(extended, 'web1')).toBeDefined();
 });

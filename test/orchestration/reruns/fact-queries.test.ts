@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { withCertname } from '../../../src/orchestration/puppetdb/added-certname.ts';
 import { answerRows, queryOfQuestion } from '../../../src/orchestration/puppetdb/question-queries.ts';
 import {
+  extendedSuffix,
   nextAnswer,
   readAnswer,
   readQuestion,
@@ -10,11 +11,17 @@ import {
   sumOfDigests,
   type AnswerRow,
 } from '../../../src/orchestration/reruns/index.ts';
+import { extendedFactsAt } from '../puppetdb/support/measured-facts.ts';
 import { draftQuestion, MemoryPuppetDb, secret } from './support/memory-puppet-db.ts';
 import { ModelSite } from './support/model-site.ts';
 import { names } from './support/sites.ts';
 
-type Release = 'earlier' | 'present';
+/** `earlier` stands for what releases before 0.5 have stored. */
+type Release = 'earlier' | '0.5' | 'present';
+
+/** The ID as a release understands it. */
+const understood = (id: string, release: Release): string =>
+  ({ earlier: '', '0.5': id.replace(extendedSuffix, ''), present: id })[release];
 
 const allFacts = ['from', 'inventory', ['extract', ['facts']]];
 const allResources = ['from', 'resources', ['extract', ['type', 'parameters']]];
@@ -39,11 +46,13 @@ class QuerySite {
     this.#earlierRows = new Map();
   }
 
-  /** Each run has another uptime, and three resources. */
-  produce(node: string, port = 80, { noop = false } = {}): void {
+  /** Each run has another uptime, and three resources. `renewal` changes what only the extended list omits. */
+  produce(node: string, port = 80, { noop = false, renewal = 1 } = {}): void {
     const { nowMs } = this.model;
     const exports = { A: `${port}`, B: '', C: '' };
-    this.puppetDb.run(node, exports, nowMs, { facts: { port, uptime_seconds: nowMs } });
+    this.puppetDb.run(node, exports, nowMs, {
+      facts: { port, uptime_seconds: nowMs, ...extendedFactsAt(renewal) },
+    });
     if (noop) this.#trials.add(node);
     else this.#trials.delete(node);
   }
@@ -73,7 +82,7 @@ class QuerySite {
   }
 
   #rows(id: string, release: Release, { addsNames = false } = {}): readonly AnswerRow[] {
-    const asked = queryOfQuestion(JSON.stringify({ query: this.#query }), release === 'present' ? id : '');
+    const asked = queryOfQuestion(JSON.stringify({ query: this.#query }), understood(id, release));
     const extended = addsNames ? withCertname(this.#query, this.#query) : undefined;
     const query = {
       ...asked,
@@ -87,21 +96,22 @@ class QuerySite {
     const question = draftQuestion('a query', { query: this.#query });
     const digestOf = (id: string, release: Release): number =>
       sumOfDigests(this.#rows(id, release).map(({ digest }) => digest));
-    const steadyId = question.question + steadySuffix;
-    const digests = { steady: digestOf(steadyId, 'present'), full: digestOf(steadyId, 'earlier') };
-    return {
-      ...question,
-      digest: digestOf(question.question, 'earlier'),
-      ...(this.module === 'present' && this.#query === allFacts && { digests }),
-    };
+    if (this.module === 'earlier' || this.#query !== allFacts)
+      return { ...question, digest: digestOf(question.question, 'earlier') };
+    const isExtended = this.module === 'present';
+    const id = question.question + (isExtended ? extendedSuffix : '');
+    const steady = digestOf(id + steadySuffix, '0.5');
+    const full = digestOf(id + steadySuffix, isExtended ? 'present' : 'earlier');
+    return { ...question, question: id, digest: full, digests: { steady, full } };
   }
 
   #answer(id: string, afterMs: number): void {
     const key = `reruns/answers/${id}`;
     const read = readAnswer(this.model.futures.get(key)?.value);
     const stored = read.ok ? read.value : undefined;
-    const isPresent = this.#service === 'present';
-    const rows = this.#rows(id, this.#service, { addsNames: isPresent });
+    const addsNames = this.#service !== 'earlier';
+    const { measurements } = queryOfQuestion('{"query":""}', understood(id, this.#service)) ?? {};
+    const rows = this.#rows(id, this.#service, { addsNames });
     const isTrial = (node: string): boolean => (node === '' ? this.#trials.size > 0 : this.#trials.has(node));
     const answer = nextAnswer(stored, {
       asOfMs: this.model.nowMs,
@@ -109,8 +119,8 @@ class QuerySite {
       rows,
       earlierRows: this.#earlierRows.get(id),
       runOf: (node) => (isTrial(node) ? { trial: { kind: 'noop' } } : {}),
-      ...(isPresent && { hasAddedNames: true as const }),
-      ...(isPresent && id.endsWith(steadySuffix) && { omitsMeasurements: true as const }),
+      ...(addsNames && { hasAddedNames: true as const }),
+      ...(measurements?.list === 'basic' && { omitsMeasurements: true as const }),
     });
     this.#earlierRows.set(id, rows);
     if (answer.sources !== stored?.sources || stored.asOfMs < afterMs) this.model.put(key, answer);
@@ -126,7 +136,20 @@ const siteOf = (query: unknown, module: Release, service: Release, producers = 4
   return site;
 };
 
-const other = (release: Release): Release => (release === 'present' ? 'earlier' : 'present');
+test.each([
+  ['present', 'present', 0],
+  ['present', '0.5', 2],
+  ['0.5', 'present', 2],
+] as const)(
+  'with the %s module and the %s service, renewed credentials cause %i reruns',
+  (module, service, count) => {
+    const site = siteOf(allFacts, module, service);
+    site.produce('web1', 80, { renewal: 2 });
+    expect([site.pass().length, site.codes()]).toEqual([count, ['current', 'current']]);
+    site.produce('web2', 80);
+    expect(site.pass()).toEqual([]);
+  },
+);
 
 test('a new uptime reruns nobody, and is not blamed for a real change', () => {
   const site = siteOf(allFacts, 'present', 'present');
@@ -137,12 +160,23 @@ test('a new uptime reruns nobody, and is not blamed for a real change', () => {
 });
 
 // Promise: reruns-are-bounded
-describe.each([
-  ['earlier', 'earlier'],
-  ['earlier', 'present'],
-  ['present', 'earlier'],
-  ['present', 'present'],
-] as const)('with the %s module and the %s service', (module, service) => {
+describe.each(
+  (
+    [
+      ['earlier', '0.5'],
+      ['0.5', 'present'],
+    ] as const
+  ).flatMap((pair) => pair.flatMap((module) => pair.map((service) => [module, service, ...pair] as const))),
+)('with the %s module and the %s service, between %s and %s', (module, service, older, newer) => {
+  const other = (release: Release): Release => (release === newer ? older : newer);
+
+  test('a new fact while the service is replaced arrives', () => {
+    const site = siteOf(allFacts, module, service);
+    site.produce('web1', 81);
+    site.startService(other(service));
+    expect([site.pass().length, site.codes()]).toEqual([2, ['current', 'current']]);
+  });
+
   test.each([
     ['facts', allFacts],
     ['resources', allResources],
@@ -209,16 +243,23 @@ test('the first change after an upgrade is blamed on its producer, and from then
   expect(site.model.report('lb1')?.detail).toContain('1 of its 4 producers');
 });
 
-test('a change that has broken a consumer stays stopped when the service is upgraded', () => {
-  const site = siteOf(allResources, 'earlier', 'earlier');
-  Object.assign(site.model.manifests.get('lb1') ?? {}, { failing: ['Service[haproxy]'] });
-  site.produce('web1', 81);
-  expect(site.pass()).toHaveLength(1);
-  // Otherwise lb2 would also wait for lb1 to try any later change.
-  site.model.put('reruns/paused/lb1', {});
-  site.startService('present');
-  expect([site.pass(), site.model.report('lb2')?.code]).toEqual([[], 'bad_change']);
-});
+test.each([
+  ['resources', allResources, 'earlier', 'earlier'],
+  ['facts', allFacts, '0.5', '0.5'],
+  ['facts', allFacts, 'present', '0.5'],
+] as const)(
+  'a change of %s that has broken a consumer stays stopped when the service is upgraded (%#)',
+  (_, query, module, service) => {
+    const site = siteOf(query, module, service);
+    Object.assign(site.model.manifests.get('lb1') ?? {}, { failing: ['Service[haproxy]'] });
+    site.produce('web1', 81);
+    expect(site.pass()).toHaveLength(1);
+    // Otherwise lb2 would also wait for lb1 to try any later change.
+    site.model.put('reruns/paused/lb1', {});
+    site.startService('present');
+    expect([site.pass(), site.model.report('lb2')?.code]).toEqual([[], 'bad_change']);
+  },
+);
 
 test('one producer may leave, although it has most of the rows', () => {
   const site = new QuerySite(allResources);

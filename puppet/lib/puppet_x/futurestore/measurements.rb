@@ -4,7 +4,7 @@ require 'set'
 
 module PuppetX
   module Futurestore
-    # Removes the facts that differ in every Puppet run from a query's rows, except those that the query names. The PuppetDB service must
+    # Removes the facts that change by themselves from a query's rows, except those that the query names. The PuppetDB service must
     # do exactly the same (src/orchestration/puppetdb/measurements.ts), in every release.
     class Measurements
       FACTS = %w[system_uptime uptime uptime_days uptime_hours uptime_seconds sp_uptime load_averages
@@ -14,9 +14,19 @@ module PuppetX
       NESTED = { 'memory' => [3, USAGE], 'mountpoints' => [3, USAGE], 'processors' => [2, %w[speed]],
                  'system_profiler' => [2, %w[uptime]] }.freeze
 
+      # The extended list adds these, and the size of a ZFS mount. Each path includes everything below it.
+      CLOUD_PATHS = [%w[ec2_metadata managed-ssh-keys signer-cert], %w[ec2_metadata managed-ssh-keys signer-ocsp],
+                     %w[gce instance maintenanceEvent], %w[gce instance remainingCpuTime], %w[gce instance virtualClock]].freeze
+      CLOUD_FACTS = CLOUD_PATHS.map(&:first).uniq.freeze
+      # EC2 describes credentials in JSON text. The rest of that text, such as the instance profile, is configuration.
+      RENEWAL_TIME = /"LastUpdated" *: *"[^"]*"/.freeze
+      SIZES = %w[size size_bytes].freeze
+
       # @param query [String, Array]
-      def initialize(query)
-        @words = [query].flatten.grep(String).flat_map { |text| text.scan(/\w+/) }.to_set
+      # @param list [:basic, :extended]
+      def initialize(query, list)
+        @words = words_in(query).to_set
+        @is_extended = list == :extended
       end
 
       def remove_from(row)
@@ -27,6 +37,14 @@ module PuppetX
       end
 
       private
+
+      def words_in(texts)
+        [texts].flatten.grep(String).flat_map { |text| text.scan(/\w+/) }
+      end
+
+      def named?(*keys)
+        words_in(keys).all? { |word| @words.include?(word) }
+      end
 
       def factset?(facts)
         facts.is_a?(Hash) && facts.size == 2 && facts['href'].is_a?(String) && facts['data'].is_a?(Array)
@@ -49,9 +67,27 @@ module PuppetX
       def without(path, value)
         return value unless path
         return if measurement?(path)
+        return without_in_cloud(path, value) if @is_extended && CLOUD_FACTS.include?(path.first)
         return value unless value.is_a?(Hash) && (path.empty? || NESTED.key?(path.first))
 
-        value.to_h { |key, inner| [key, without([*path, key], inner)] }
+        value.to_h { |key, inner| [key, zfs_size?(path, value, key) ? nil : without([*path, key], inner)] }
+      end
+
+      def without_in_cloud(path, value)
+        if CLOUD_PATHS.include?(path.first(3))
+          value if named?(path[2])
+        elsif value.is_a?(Hash)
+          value.to_h { |key, inner| [key, without_in_cloud([*path, key], inner)] }
+        else
+          credentials_info = path.first == 'ec2_metadata' && path.last == 'info' && value.is_a?(String)
+          credentials_info && !named?('LastUpdated') ? value.sub(RENEWAL_TIME, '') : value
+        end
+      end
+
+      # A dataset's size is what it holds plus what its pool has free. Other file systems change their size only when they are resized.
+      def zfs_size?(path, mount, key)
+        @is_extended && path.size == 2 && path.first == 'mountpoints' && mount['filesystem'] == 'zfs' &&
+          SIZES.include?(key) && !named?('mountpoints', key)
       end
 
       def measurement?(path)

@@ -17,6 +17,7 @@ module PuppetX
       # Every query that can return facts has one of these in its text.
       ABOUT_FACTS = /fact|inventory/.freeze
       STEADY_SUFFIX = '-steady'
+      EXTENDED_SUFFIX = '-extended'
 
       def self.collection(type, filter)
         new({ 'type' => type, 'filter' => filter }, QuestionLabels.collection(type, filter))
@@ -56,22 +57,24 @@ module PuppetX
       # @return [Hash] fields of the draft's input. src/orchestration/reruns/steady-questions.ts explains why there are several
       def digests(id, secret)
         found = rows
-        full = found&.map { |row| canonical(row) }
-        fields = { 'digest' => sum(full, id, secret) }
-        return fields if @is_collection || !ABOUT_FACTS.match?(@text)
+        return { 'digest' => sum(found, id, secret) } if @is_collection || !ABOUT_FACTS.match?(@text)
 
-        measurements = Measurements.new(JSON.parse(@text, max_nesting: false)['query'])
-        steady = found&.map { |row| canonical(measurements.remove_from(row)) }
-        fields.merge('digests' => { 'steady' => steady, 'full' => full }.transform_values { |texts| sum(texts, id + STEADY_SUFFIX, secret) })
+        query = JSON.parse(@text, max_nesting: false)['query']
+        digests = { 'steady' => :basic, 'full' => :extended }.transform_values do |list|
+          measurements = Measurements.new(query, list)
+          sum(found&.map { |row| measurements.remove_from(row) }, id + EXTENDED_SUFFIX + STEADY_SUFFIX, secret)
+        end
+        # The servers add STEADY_SUFFIX to the ID.
+        { 'question' => id + EXTENDED_SUFFIX, 'digest' => digests['full'], 'digests' => digests }
       end
 
       private
 
-      def sum(texts, id, secret)
-        return Inputs::UNANSWERED unless texts
+      def sum(found, id, secret)
+        return Inputs::UNANSWERED unless found
 
         inner, outer = hmac_pads(secret)
-        Inputs.sum(texts.map { |text| Digest::SHA256.digest(outer + Digest::SHA256.digest(inner + "row:#{id}:#{text}".b)) })
+        Inputs.sum(found.map { |row| Digest::SHA256.digest(outer + Digest::SHA256.digest(inner + "row:#{id}:#{canonical(row)}".b)) })
       end
 
       # RFC 2104, without OpenSSL, which differs in JRuby.
