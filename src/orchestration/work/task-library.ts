@@ -7,7 +7,6 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { setV8Flags } from '../../lib/garbage/index.ts';
 import {
   aliasesFor,
   knownTaskOf,
@@ -48,12 +47,6 @@ const taskFilesOf = (moduleDirectory: string): readonly string[] => {
   return namesIn(tasks).filter((name) => existsSync(join(tasks, name)) && !isDirectory(join(tasks, name)));
 };
 
-/**
- * Patterns in common type aliases, such as Stdlib::Unixpath, take exponential time on a value that does not match. This makes V8
- * fall back to its linear-time engine, for the whole process.
- */
-const limitRegexpBacktracking = (): void => setV8Flags('boundBacktracking');
-
 /** Each module's directory. The project takes precedence, then the module path in order, then the bundled module. */
 const findModules = (
   modulePath: readonly string[],
@@ -73,7 +66,6 @@ export class TaskLibrary {
   readonly #modules: ReadonlyMap<string, string>;
 
   constructor(directories: readonly string[], project?: TaskPlaces['project']) {
-    limitRegexpBacktracking();
     this.#directories = project === undefined ? [...directories] : [project.directory, ...directories];
     this.#modules = findModules(directories, project);
   }

@@ -3,6 +3,7 @@
  *
  * Compiling gives one of three results: a `run`, a `refusal`, or the data that node selectors still need (`wanted`).
  */
+import { withinTime } from '../../../lib/interrupts/index.ts';
 import type { Operation } from '../../../protocol/index.ts';
 import { classesIn, groupsIn, nodesIn, startRunWrite } from '../../plans/records/index.ts';
 import { groupKey, nodeClassesKey, nodeRecordKey } from '../../../protocol/keys/index.ts';
@@ -13,7 +14,6 @@ import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import type { Actor } from '../runtime/rights.ts';
 import { currentTasks } from './current-tasks.ts';
-import { withinTime } from './time-limit.ts';
 
 interface StartOptions {
   /** The schedule, or the published plan with the request's values. */

@@ -103,7 +103,7 @@ const valueFromPlanFile = (type: ParameterType, part: YamlPart): ParameterValue 
   if (written === undefined) return undefined;
   // `take` converts a value to the type, and returns undefined if it does not fit.
   const value = type.take(written);
-  return value === undefined ? part.reportProblem(`must be ${type.what}${quoteHint(written)}`) : value;
+  return value === undefined ? part.reportProblem(type.refusalOf(written) + quoteHint(written)) : value;
 };
 
 /** Converts a value from the command line, which is usually a string. */
@@ -117,8 +117,9 @@ const valueFromCommandLine = (
     return location.reportProblem(
       `${argument} would be a string, which Puppet treats as true: declare the type as Boolean or String`,
     );
-  const value = type.take(isText ? type.ofText(argument) : argument);
-  return value === undefined ? location.reportProblem(`must be ${type.what}`) : value;
+  const given = isText ? type.ofText(argument) : argument;
+  const value = type.take(given);
+  return value === undefined ? location.reportProblem(type.refusalOf(given)) : value;
 };
 
 /**

@@ -1,7 +1,7 @@
 /**
  * The vocabulary of plans: steps, orders, nodes, approvals, parameters and their types.
  *
- * The lowest floor of plans. Like the others, it has no clock, I/O or randomness.
+ * The lowest floor of plans. Like the others, it has no clock, I/O or randomness, except for the time limit of a `Pattern`.
  */
 export { confirmationWrite, existingAnswerText } from './approvals/answers.ts';
 export { ciActorClaims, ciActorOf, triggerOf, withCiActor, type CiActor } from './approvals/ci-actor.ts';

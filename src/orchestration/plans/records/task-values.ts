@@ -89,7 +89,7 @@ export const taskValues = (
     }
 
     const typedValue = convertToType(parameter, value);
-    if (typedValue === undefined) problems.push(`${subject} must be ${type.what}`);
+    if (typedValue === undefined) problems.push(`${subject} ${type.refusalOf(value)}`);
     else if (isSensitive) secrets[name] = typedValue;
     else parameters[name] = typedValue;
   }

@@ -45,6 +45,13 @@ const outsideClasses: ReadonlyMap<string, string> = new Map(
   }),
 );
 
+/** For a string without a newline. V8's linear-time engine has no lookaheads. */
+const singleLineAnchors: ReadonlyMap<string, string> = new Map([
+  ['^', '(?:^)'],
+  ['$', '(?:$)'],
+  ['\\Z', '(?:$)'],
+]);
+
 // ---- tokens ----
 
 const anyCharacter = '[^]';
@@ -157,6 +164,11 @@ class TokenTranslator {
   /** For each open group, the options to restore at its end. */
   readonly #outerOptions: (readonly string[])[] = [];
   #isInLineComment = false;
+  readonly #isForSingleLine: boolean;
+
+  constructor(isForSingleLine: boolean) {
+    this.#isForSingleLine = isForSingleLine;
+  }
 
   translate(token: string): string {
     const isExtended = this.#options.includes('x');
@@ -191,7 +203,8 @@ class TokenTranslator {
   #translateTerm(token: string): string {
     const ignoresCase = this.#options.includes('i');
     if (token === '.') return this.#options.includes('m') ? anyCharacter : '[^\\n]';
-    const translation = outsideClasses.get(token);
+    const translation =
+      (this.#isForSingleLine ? singleLineAnchors.get(token) : undefined) ?? outsideClasses.get(token);
     if (translation !== undefined) return translation;
     if (token.startsWith('{')) return token.replace('{,', '{0,');
     if (token.startsWith('[') && token.length > 1) return translateClass(token, ignoresCase);
@@ -202,8 +215,8 @@ class TokenTranslator {
 }
 
 /** For example, `\A(?i)v\h+\z` becomes `^[vV][0-9a-fA-F]+$`. */
-export const javaScriptSource = (ruby: string): string => {
-  const translator = new TokenTranslator();
+export const javaScriptSource = (ruby: string, { isForSingleLine = false } = {}): string => {
+  const translator = new TokenTranslator(isForSingleLine);
   return ruby.replaceAll(rubyToken, (token) => translator.translate(token));
 };
 
@@ -218,7 +231,11 @@ export const rubyMatcher = (ruby: string): ((text: string) => boolean) | string 
     const usesProperties = /\\[pP]\{/.test(source);
     if (usesProperties) return (text) => unicode.test(text);
     const plain = new RegExp(source);
-    return (text) => (astralCharacter.test(text) ? unicode.test(text) : plain.test(text));
+    const singleLine = new RegExp(javaScriptSource(ruby, { isForSingleLine: true }));
+    return (text) => {
+      if (astralCharacter.test(text)) return unicode.test(text);
+      return (text.includes('\n') ? plain : singleLine).test(text);
+    };
   } catch (error) {
     if (error instanceof Unsupported) return error.message;
     if (error instanceof SyntaxError) return `/${ruby}/`;

@@ -1,4 +1,5 @@
 /** The compiled form of a Puppet data type: a rule that describes, tests and converts values. */
+import { boundedMatching, matchingMsMax } from '../../../../lib/interrupts/index.ts';
 import type { ParameterValue } from '../parameters/parameter-values.ts';
 import { readParameter } from '../parameters/task-json.ts';
 
@@ -20,6 +21,8 @@ export interface ParameterType extends Rule {
   readonly take: (value: ParameterValue) => ParameterValue | undefined;
   /** The value of a string from a command line: the string itself if the type allows it, otherwise the string parsed as JSON. */
   readonly ofText: (text: string) => ParameterValue;
+  /** Why `take` has refused the value, to complete a message about the parameter. It never quotes the value. */
+  readonly refusalOf: (value: ParameterValue) => string;
   /** The parameter may be omitted. */
   readonly isOptional: boolean;
 }
@@ -44,7 +47,29 @@ export const parameterTypeOf = (rule: Rule, isOptional = rule.fits(null)): Param
     return rule.fits(converted) ? converted : undefined;
   },
   ofText: (text) => (rule.fits(text) ? text : jsonOfText(text)),
+  refusalOf: () => `must be ${rule.what}`,
 });
+
+/** For a type that contains a `Pattern`. The limit applies to a whole value, because an array could otherwise multiply it. */
+export const withTimeLimit = (type: ParameterType): ParameterType => {
+  const undecided = new Set<ParameterValue>();
+  const bounded = <Result>(value: ParameterValue, check: () => Result, otherwise: Result): Result => {
+    const finished = undecided.has(value) ? undefined : boundedMatching(check);
+    if (finished !== undefined) return finished.result;
+    undecided.add(value);
+    return otherwise;
+  };
+  return {
+    ...type,
+    fits: (value) => bounded(value, () => type.fits(value), false),
+    take: (value) => bounded(value, () => type.take(value), undefined),
+    ofText: (text) => bounded(text, () => type.ofText(text), text),
+    refusalOf: (value) =>
+      undecided.has(value)
+        ? `${type.refusalOf(value)}, and checking that took more than ${matchingMsMax} ms: correct or shorten the value, or remove the nested repetition from the pattern`
+        : type.refusalOf(value),
+  };
+};
 
 /** The type `Any`. Although it accepts null, a plan's parameter of this type is not optional. */
 export const anyType: ParameterType = parameterTypeOf(

@@ -10,6 +10,7 @@ import {
   convertIfNeeded,
   parameterTypeOf,
   TypeProblem,
+  withTimeLimit,
   type ParameterType,
   type Rule,
 } from './type-rule.ts';
@@ -35,9 +36,10 @@ const aliasDescriptionLengthMax = 80;
 /** Parses the type of a plan's parameter, such as `Integer[1, 10]` or `Enum['blue', 'green']`. */
 export const parseType = (text: string): ParsedType => {
   try {
-    const rule = new TypeCompiler().parse(text);
+    const compiler = new TypeCompiler();
+    const rule = compiler.parse(text);
     // Callers recognize `anyType` by its identity, so it must not be copied.
-    return { ok: true, type: rule === anyType ? anyType : parameterTypeOf(rule) };
+    return { ok: true, type: rule === anyType ? anyType : compiler.typeOf(rule) };
   } catch (error) {
     if (error instanceof TypeProblem) return { ok: false, problem: error.message };
     throw error;
@@ -45,8 +47,10 @@ export const parseType = (text: string): ParsedType => {
 };
 
 /** The type of a task's parameter. */
-export const typeInScope = (text: string, scope: TypeScope): ParameterType =>
-  parameterTypeOf(new TypeCompiler(scope).parse(text));
+export const typeInScope = (text: string, scope: TypeScope): ParameterType => {
+  const compiler = new TypeCompiler(scope);
+  return compiler.typeOf(compiler.parse(text));
+};
 
 const invalidTypeMessage = (text: string): string =>
   `${forMessage(text)} is not a valid type: write a type such as String, Integer[1, 10] or Enum['a', 'b']`;
@@ -54,6 +58,7 @@ const invalidTypeMessage = (text: string): string =>
 class TypeCompiler {
   readonly #scope: TypeScope | undefined;
   readonly #aliasRules = new Map<string, Rule>();
+  #hasPattern = false;
 
   constructor(scope?: TypeScope) {
     this.#scope = scope;
@@ -67,6 +72,12 @@ class TypeCompiler {
       if (syntax === undefined) throw new TypeProblem(invalidTypeMessage(text));
       return this.#compile(syntax, text);
     });
+  }
+
+  /** `rule` comes from this compiler's `parse`. */
+  typeOf(rule: Rule): ParameterType {
+    const type = parameterTypeOf(rule);
+    return this.#hasPattern ? withTimeLimit(type) : type;
   }
 
   /** Returns the rule from `make`. If that fails for a task's type, reports it and returns a rule that accepts any value except null. */
@@ -85,6 +96,7 @@ class TypeCompiler {
     return this.#orUnchecked(name, () => {
       const make = ruleMakersByName.get(name.toLowerCase());
       if (make === undefined) return this.#nonBuiltInRule(name);
+      if (name.toLowerCase() === 'pattern') this.#hasPattern = true;
       const compileArgument = (argument: Syntax): Rule => {
         if (argument.kind !== 'type') throw new TypeProblem(invalidTypeMessage(text));
         return this.#compile(argument, text);

@@ -1,0 +1,55 @@
+/** A `Pattern` that backtracks gives its exact result, or a refusal that names the cause. */
+import { fc, test } from '@fast-check/vitest';
+import { expect, vi } from 'vitest';
+import { boundedMatching } from '../../../src/lib/interrupts/index.ts';
+import { javaScriptSource, rubyMatcher } from '../../../src/orchestration/plans/model/types/ruby-regexp.ts';
+import { parseType, typeInScope } from '../../../src/orchestration/plans/model/types/types.ts';
+
+const typeOf = (text: string) => {
+  const parsed = parseType(text);
+  return parsed.ok ? parsed.type : expect.fail(parsed.problem);
+};
+const wrong = `${'a'.repeat(40)}!`;
+
+test.each([String.raw`^([a-z0-9]+[._-]?)+$`, String.raw`\A([a-z0-9]+[._-]?)+\z`, String.raw`\A(\w+\.?)+\Z`])(
+  '/%s/ gives its exact result',
+  (source) => {
+    const type = typeOf(`Pattern[/${source}/]`);
+    expect([type.take(wrong), type.take('a.b')]).toEqual([undefined, 'a.b']);
+    expect(type.refusalOf(wrong)).toBe(`must be a string matching /${source}/`);
+    expect(typeOf(`Pattern[/${source}|!/]`).take(wrong)).toBe(wrong);
+  },
+);
+
+test('a value that cannot be decided is refused with the cause, also through an alias and an array', () => {
+  const aliases = { host: 'Pattern[/^([[:alnum:]]{1,63}[.]?)+$/]' };
+  const type = typeInScope('Array[Host]', { aliases, onUnchecked: expect.fail });
+  const value = Array.from({ length: 1000 }, () => wrong);
+  expect(type.take(value)).toBeUndefined();
+  expect(type.refusalOf(value)).toContain('checking that took more than 1000 ms');
+  expect(type.take(['a.b'])).toEqual(['a.b']);
+});
+
+test('text that cannot be decided does not become a number that fits', () => {
+  const type = typeOf('Variant[Pattern[/^(?=1)([0-9]+)+$/], Float]');
+  const text = `${'1'.repeat(60)}.5`;
+  expect(type.ofText(text)).toBe(text);
+  expect(type.take(text)).toBeUndefined();
+});
+
+test('work that had no processor during its time is started again', () => {
+  const work = vi.fn(() => 'done');
+  work.mockImplementationOnce(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0));
+  expect(boundedMatching(work)).toEqual({ result: 'done' });
+});
+
+const joined = (...parts: readonly string[]) =>
+  fc.array(fc.constantFrom(...parts), { maxLength: 6 }).map((chosen) => chosen.join(''));
+
+test.prop([
+  joined('^', '$', '\\Z', '\\z', 'a', '[$^]', '\\s', '|', '*', '(?:a$)'),
+  joined('a', '$', '\n', '\r'),
+])('the anchors for a single line change no result', (ruby, text) => {
+  const matches = rubyMatcher(ruby);
+  if (typeof matches !== 'string') expect(matches(text)).toBe(new RegExp(javaScriptSource(ruby)).test(text));
+});
