@@ -44,7 +44,7 @@ export {
 export { decodeChange, encodeChange, protobufCodec } from './protobuf-codec.ts';
 export { jsonCodec } from './json-codec.ts';
 export * from './codecs.ts';
-export { JsonTextError, parseJson } from './json-text.ts';
+export { jsonSizeProblems, JsonTextError, parseJson } from './json-text.ts';
 export {
   offeredProtocolLevel,
   levelSubprotocol,

@@ -30,7 +30,12 @@ export interface JsonLimits {
   readonly valuesMax: number;
   /** Accept duplicate members; the last one wins. */
   readonly allowsRepeats?: boolean;
+  /** A member of the outermost object that is limited by its length without whitespace, instead of by `valuesMax`. */
+  readonly payload?: { readonly name: string; readonly lengthMax: number };
 }
+
+/** The `problem` of a text that exceeds `valuesMax`, and of one that exceeds `payload.lengthMax`. */
+export const jsonSizeProblems = { values: 'too many values', payload: 'too long a value' } as const;
 
 /** Called with each number and its position in the text. Can return something else to stand in its place. */
 export type NumberListener<Custom> = (value: number, start: number, end: number) => Custom | undefined;
@@ -75,15 +80,19 @@ class JsonParser<Custom> {
   readonly #depthMax: number;
   readonly #allowsRepeats: boolean;
   readonly #onNumber: NumberListener<Custom> | undefined;
+  readonly #payload: JsonLimits['payload'];
   #valuesLeft: number;
+  /** Finite only within the payload. Only what every spelling of it needs is subtracted. */
+  #lengthLeft = Infinity;
   #at = 0;
 
   constructor(
     text: string,
-    { depthMax, valuesMax, allowsRepeats = false }: JsonLimits,
+    { depthMax, valuesMax, allowsRepeats = false, payload }: JsonLimits,
     onNumber: NumberListener<Custom> | undefined,
   ) {
     this.#allowsRepeats = allowsRepeats;
+    this.#payload = payload;
     this.#text = text;
     this.#onNumber = onNumber;
     this.#depthMax = depthMax;
@@ -111,7 +120,10 @@ class JsonParser<Custom> {
 
   #value(depth: number): JsonValue<Custom> {
     this.#valuesLeft -= 1;
-    if (this.#valuesLeft < 0) throw this.#error('too many values');
+    if (this.#valuesLeft < 0) throw this.#error(jsonSizeProblems.values);
+    // A character, and the comma or bracket after it.
+    this.#lengthLeft -= 2;
+    if (this.#lengthLeft < 0) throw this.#error(jsonSizeProblems.payload);
     this.#skipSpace();
     switch (this.#text[this.#at]) {
       case '{':
@@ -153,7 +165,9 @@ class JsonParser<Custom> {
       const code = this.#text.charCodeAt(at);
       if (code === quoteCode) {
         this.#at = at + 1;
-        return this.#decodeString(start);
+        const decoded = this.#decodeString(start);
+        this.#lengthLeft -= decoded.length + 1;
+        return decoded;
       }
       if (code < spaceCode) break;
       if (code === backslashCode) at += 1;
@@ -213,8 +227,18 @@ class JsonParser<Custom> {
       this.#skipSpace();
       if (this.#text[this.#at] !== ':') throw this.#error("expected ':'");
       this.#at += 1;
-      members.set(name, this.#value(depth));
+      const payload = depth === 1 && name === this.#payload?.name ? this.#payload : undefined;
+      members.set(name, payload === undefined ? this.#value(depth) : this.#payloadValue(payload.lengthMax));
     } while (!this.#ends('}'));
     return members;
+  }
+
+  #payloadValue(lengthMax: number): JsonValue<Custom> {
+    const valuesLeft = this.#valuesLeft;
+    // No comma follows the payload itself.
+    [this.#valuesLeft, this.#lengthLeft] = [Infinity, lengthMax + 1];
+    const value = this.#value(1);
+    [this.#valuesLeft, this.#lengthLeft] = [valuesLeft, Infinity];
+    return value;
   }
 }

@@ -4,7 +4,13 @@
  */
 import { jsonText, LongNumber } from '../../orchestration/plans/model/index.ts';
 import { errorMessage } from '../../lib/values/index.ts';
-import { FuturestoreError, parseJson } from '../../protocol/index.ts';
+import {
+  FuturestoreError,
+  jsonSizeProblems,
+  JsonTextError,
+  limits,
+  parseJson,
+} from '../../protocol/index.ts';
 
 /** The whole field `json` as JSON text. It replaces the field's parsed value if that contains a `LongNumber`. */
 export class ExactJson {
@@ -19,6 +25,17 @@ const invalid = (message: string): FuturestoreError => new FuturestoreError('INV
 
 /** Deeper data could exhaust the stack. */
 const depthMax = 500;
+/** Four times the keys of the largest await. The relay has one thread, so it stops reading a body that it would refuse anyway. */
+const valuesMax = 65_536;
+const payload = { name: 'json', lengthMax: limits.valueBytesMax };
+
+const limitTexts: ReadonlyMap<string, string> = new Map([
+  [
+    jsonSizeProblems.values,
+    `the body has more than ${valuesMax} keys, fields and other values: split the request`,
+  ],
+  [jsonSizeProblems.payload, `json: exceeds the maximum value size of ${limits.valueBytesMax} bytes`],
+]);
 
 /** One spelling for all numbers of equal magnitude: `1.50e3`, `1500` and `-1500.0` all become `15e2`. */
 const canonicalMagnitude = (number: string): string => {
@@ -62,13 +79,15 @@ const parse = (text: string): unknown => {
     return isExact(literal) ? Number(literal) : new LongNumber(literal);
   };
   try {
-    return parseJson(text, { depthMax, valuesMax: Infinity }, readNumber);
+    return parseJson(text, { depthMax, valuesMax, payload }, readNumber);
   } catch (error) {
+    const limitText = error instanceof JsonTextError ? limitTexts.get(error.problem) : undefined;
+    if (limitText !== undefined) throw new FuturestoreError('LIMIT_EXCEEDED', limitText);
     throw invalid(`the body is not valid JSON: ${errorMessage(error)}`);
   }
 };
 
-/** Throws INVALID_ARGUMENT for invalid JSON. No message quotes the text, which may hold a secret. */
+/** Throws INVALID_ARGUMENT for invalid JSON, and LIMIT_EXCEEDED for too much of it. No message quotes the text, which may hold a secret. */
 export const parseExactly = (text: string): unknown => {
   const body = toPlain(parse(text));
   if (body instanceof LongNumber) throw invalid('the body must be a JSON object');

@@ -1,0 +1,31 @@
+/** The relay stops reading a body as soon as it is too large. Each text here is broken off, which reading all of it would report. */
+import { expect, test } from 'vitest';
+import { limits } from '../../src/protocol/index.ts';
+import { parseExactly } from '../../src/relay/http/exact-json.ts';
+
+const many = (item: (index: number) => string): string =>
+  Array.from({ length: 200_000 }, (_, index) => item(index)).join();
+const keys = many((index) => `"a/${index}"`);
+const fields = many((index) => `"f${index}":1`);
+
+test.each([
+  ['keys', `{"keys":[${keys}`, 'more than 65536'],
+  ['fields', `{${fields}`, 'more than 65536'],
+  ['keys after a value', `{"json":[1],"sealed_for":[${keys}`, 'more than 65536'],
+  ['keys in an inner field json', `{"keys":{"json":[${keys}`, 'more than 65536'],
+  ['strings in a value', `{"json":[${keys}`, 'json: exceeds'],
+  ['fields in a value', `{"json":{${fields}`, 'json: exceeds'],
+])('too many %s are refused before the end', (_, text, message) => {
+  expect(() => parseExactly(text)).toThrow(
+    expect.objectContaining({ code: 'LIMIT_EXCEEDED', message: expect.stringContaining(message) }),
+  );
+});
+
+test.each([
+  ['numbers', [10, ...Array.from({ length: limits.valueBytesMax / 2 - 2 }, () => 0)]],
+  ['text', 'a'.repeat(limits.valueBytesMax - 2)],
+])('the largest value of %s is read, whatever its whitespace', (_, json) => {
+  expect(JSON.stringify(json)).toHaveLength(limits.valueBytesMax);
+  const body = JSON.stringify({ json, key: 'a/b' });
+  expect(JSON.stringify(parseExactly(body.replaceAll(',', ', ')))).toBe(body);
+});
