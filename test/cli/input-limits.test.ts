@@ -1,8 +1,8 @@
 /** Input beyond a limit is refused with its cause, before it can fill the memory. */
-import { truncateSync, writeFileSync } from 'node:fs';
+import { createReadStream, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { parseYaml } from '../../src/lib/text/index.ts';
+import { parseYaml, readWholeStream } from '../../src/lib/text/index.ts';
 import { FakeCluster, nodeRecordOf } from './runs/support.ts';
 import { runCommand, temporaryDirectory } from './support/command.ts';
 
@@ -35,7 +35,31 @@ test.each([
   truncateSync(join(directory.path, 'huge.yaml'), 3 * 2 ** 30);
   write('script.yaml', 'steps: [{ name: a, script: huge.yaml, targets: web1 }]');
   write('text.yaml', 'parameters: { text: }\nsteps: [{ name: a, command: echo $text, targets: web1 }]');
-  expect(await refusalOf(line)).toMatch(/huge\.yaml.* has 3\.0 GiB, more than the limit of 32\.0 MiB/);
+  expect(await refusalOf(line)).toMatch(/huge\.yaml.* has 3\.0 GiB, more than the limit of /);
+  expect(await refusalOf(line)).toContain(line.includes('--nodes @') ? '4.0 MiB' : '32.0 MiB');
+});
+
+test.each(['command run true --nodes @/dev/zero', 'plan run ./text.yaml --params @/dev/zero'])(
+  '%s refuses a file without an end',
+  async (line) => expect(await refusalOf(line)).toContain('/dev/zero has more than the limit of'),
+);
+
+test('a stream is read up to the limit of a file', async () => {
+  await expect(readWholeStream(createReadStream('/dev/zero'))).rejects.toThrow('limit of 32.0 MiB');
+});
+
+test.each([
+  ['a word', 'a'.repeat(4_000_000)],
+  ['spaces', `a${' '.repeat(1_000_000)}b`],
+  ['commas', `${','.repeat(1_000_000)}a`],
+])('a list of nodes with one huge line of %s is read', async (_, line) => {
+  write('line.txt', line);
+  expect(await refusalOf('command run true --nodes @line.txt')).toMatch(/there is no node "?a/);
+});
+
+test('--params with millions of values is refused', async () => {
+  write('values.json', `{"text":[${'1,'.repeat(1_000_000)}1]}`);
+  expect(await refusalOf('plan run ./text.yaml --params @values.json')).toContain('limit of 1000000 values');
 });
 
 test('a duration beyond ten years names the limit', async () => {

@@ -1,7 +1,12 @@
 /** Parses a task's parameters from the command line: `package action=status name=nginx`. */
 import { resolve } from 'node:path';
-import { buffer } from 'node:stream/consumers';
-import { decodeText, encodingProblem, readWholeFile, UnusableFileError } from '../../lib/text/index.ts';
+import {
+  decodeText,
+  encodingProblem,
+  readWholeFile,
+  readWholeStream,
+  UnusableFileError,
+} from '../../lib/text/index.ts';
 import { isObject } from '../../lib/values/index.ts';
 import type { TaskArgument } from '../../orchestration/operations/index.ts';
 import { readTaskJson, taskJsonProblem } from '../../orchestration/plans/model/index.ts';
@@ -61,7 +66,7 @@ const paramsText = async (option: string, environment: CommandEnvironment): Prom
   try {
     bytes =
       option === '-'
-        ? await buffer(standardInput(environment))
+        ? await readWholeStream(standardInput(environment))
         : readWholeFile(resolve(environment.workingDirectory, option.slice(1)));
   } catch (error) {
     if (error instanceof UnusableFileError) throw new UsageError(`--params ${option} ${error.message}`);
@@ -72,6 +77,9 @@ const paramsText = async (option: string, environment: CommandEnvironment): Prom
   return text;
 };
 
+/** More than an order can hold. */
+const paramsValuesMax = 1_000_000;
+
 /** Bolt's `--params`: a JSON object, `@FILE`, or `-` for standard input. */
 export const jsonParameters = async (
   option: string,
@@ -80,10 +88,10 @@ export const jsonParameters = async (
   const text = await paramsText(option, environment);
   if (!text.trimStart().startsWith('{'))
     throw new UsageError('--params requires a JSON object, such as {"name":"nginx"}');
-  const parameters = readTaskJson(text);
+  const parameters = readTaskJson(text, paramsValuesMax);
   if (!isObject(parameters)) {
     const source = option.startsWith('@') ? `--params ${option}` : '--params';
-    throw new UsageError(`${source} is not valid JSON: ${taskJsonProblem(text)}`);
+    throw new UsageError(`${source} is not valid JSON: ${taskJsonProblem(text, paramsValuesMax)}`);
   }
   if (!Object.keys(parameters).every((name) => parameterName.test(name)))
     throw new UsageError(

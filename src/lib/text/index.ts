@@ -11,7 +11,7 @@ export {
   readTokenText,
   UnusableFileError,
 } from './text-files.ts';
-export { readTextFile, readWholeFile, searchableTextOf } from './read-text-file.ts';
+export { readTextFile, readWholeFile, readWholeStream, searchableTextOf } from './read-text-file.ts';
 export { cleanYaml, parseYaml, withLastLine, YamlError, type YamlFile } from './yaml-files.ts';
 export { amountOfBytes } from './amounts.ts';
 export { escapeForTerminal, withoutColours } from './visible.ts';

@@ -59,7 +59,7 @@ const word = String.raw`[^\s,()]+`;
 const words = new RegExp(String.raw`${word}(?:\s+(?!${and.source}|${or.source})${word})*`, 'iy');
 const file = /@(?=[^\s,()])/y;
 /** What PuppetDB is asked for, and which fields: `inventory[certname] {`. */
-const queryStart = /([a-z_]+)\s*(\[[^\]]*\])?\s*\{/y;
+const queryStart = /([a-z_]+)\s*(?:(\[[^\]]*\])\s*)?\{/y;
 /** A string in double or single quotes, with backslash escapes, or a brace. */
 const stringOrBrace = /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[{}]/g;
 

@@ -1,6 +1,6 @@
 /** JSON that people type as parameters, and JSON as Bolt reads it: in a task's parameters and in what a task prints. */
 import * as v from 'valibot';
-import { JsonTextError, parseJson } from '../../../../protocol/index.ts';
+import { jsonSizeProblems, JsonTextError, parseJson } from '../../../../protocol/index.ts';
 import type { RecordReadResult } from '../../../../protocol/schemas/index.ts';
 import { writtenNumbersIn, type ParameterValue } from './parameter-values.ts';
 import { jsonData, exactJsonData, readJson } from './json.ts';
@@ -11,7 +11,7 @@ export const readParameter = (text: string, what: string): RecordReadResult<Para
 
 /** The limit of Ruby's parser. */
 const depthMax = 100;
-const limits = { depthMax, valuesMax: Infinity, allowsRepeats: true };
+const limits = { depthMax, allowsRepeats: true };
 
 /** A backslash before a character that JSON does not allow there. */
 const unknownEscape = /^\\[^"\\/bfnrtu]/;
@@ -53,22 +53,24 @@ const asStandardJson = (text: string, filler = ''): string => {
  * Undefined if the text is not JSON. If an object repeats a key, the last value applies. Long numbers keep all their digits, and 4.0 stays
  * a float.
  */
-export const readTaskJson = (source: string): ParameterValue | undefined => {
+export const readTaskJson = (source: string, valuesMax = Infinity): ParameterValue | undefined => {
   const text = asStandardJson(source);
   try {
-    return v.parse(exactJsonData, parseJson(text, limits, writtenNumbersIn(text)));
+    return v.parse(exactJsonData, parseJson(text, { ...limits, valuesMax }, writtenNumbersIn(text)));
   } catch {
     return undefined;
   }
 };
 
 /** Why `readTaskJson` refuses the text, with the line and column. It quotes nothing, because the text may hold a secret. */
-export const taskJsonProblem = (source: string): string => {
+export const taskJsonProblem = (source: string, valuesMax = Infinity): string => {
   try {
     // The filler keeps all positions.
-    parseJson(asStandardJson(source, '_'), limits);
+    parseJson(asStandardJson(source, '_'), { ...limits, valuesMax });
   } catch (error) {
     if (!(error instanceof JsonTextError)) throw error;
+    if (error.problem === jsonSizeProblems.values)
+      return `it exceeds the limit of ${valuesMax} values: send so much data as a file`;
     const lines = source.slice(0, error.offset).split('\n');
     return `${error.problem} at line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}`;
   }
