@@ -7,18 +7,17 @@ const many = (item: (index: number) => string): string =>
   Array.from({ length: 200_000 }, (_, index) => item(index)).join();
 const keys = many((index) => `"a/${index}"`);
 const fields = many((index) => `"f${index}":1`);
+const tooMany = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('more than 65536') };
 
 test.each([
-  ['keys', `{"keys":[${keys}`, 'more than 65536'],
-  ['fields', `{${fields}`, 'more than 65536'],
-  ['keys after a value', `{"json":[1],"sealed_for":[${keys}`, 'more than 65536'],
-  ['keys in an inner field json', `{"keys":{"json":[${keys}`, 'more than 65536'],
-  ['strings in a value', `{"json":[${keys}`, 'json: exceeds'],
-  ['fields in a value', `{"json":{${fields}`, 'json: exceeds'],
-])('too many %s are refused before the end', (_, text, message) => {
-  expect(() => parseExactly(text)).toThrow(
-    expect.objectContaining({ code: 'LIMIT_EXCEEDED', message: expect.stringContaining(message) }),
-  );
+  ['keys', `{"keys":[${keys}`, tooMany],
+  ['fields', `{${fields}`, tooMany],
+  ['keys after a value', `{"json":[1],"sealed_for":[${keys}`, tooMany],
+  ['keys in an inner field json', `{"keys":{"json":[${keys}`, tooMany],
+  ['strings in a value', `{"json":[${keys}`, { code: 'VALUE_TOO_LARGE' }],
+  ['fields in a value', `{"json":{${fields}`, { code: 'VALUE_TOO_LARGE' }],
+])('too many %s are refused before the end', (_, text, refusal) => {
+  expect(() => parseExactly(text)).toThrow(expect.objectContaining(refusal));
 });
 
 test.each([

@@ -29,13 +29,17 @@ const depthMax = 500;
 const valuesMax = 65_536;
 const payload = { name: 'json', lengthMax: limits.valueBytesMax };
 
-const limitTexts: ReadonlyMap<string, string> = new Map([
-  [
-    jsonSizeProblems.values,
-    `the body has more than ${valuesMax} keys, fields and other values: split the request`,
-  ],
-  [jsonSizeProblems.payload, `json: exceeds the maximum value size of ${limits.valueBytesMax} bytes`],
-]);
+const refusalOf = (error: unknown): FuturestoreError => {
+  const problem = error instanceof JsonTextError ? error.problem : undefined;
+  if (problem === jsonSizeProblems.values)
+    return invalid(`the body has more than ${valuesMax} keys, fields and other values: split the request`);
+  if (problem === jsonSizeProblems.payload)
+    return new FuturestoreError(
+      'VALUE_TOO_LARGE',
+      `json: has more than the ${payload.lengthMax} bytes that a value may have: split it into several values`,
+    );
+  return invalid(`the body is not valid JSON: ${errorMessage(error)}`);
+};
 
 /** One spelling for all numbers of equal magnitude: `1.50e3`, `1500` and `-1500.0` all become `15e2`. */
 const canonicalMagnitude = (number: string): string => {
@@ -81,13 +85,11 @@ const parse = (text: string): unknown => {
   try {
     return parseJson(text, { depthMax, valuesMax, payload }, readNumber);
   } catch (error) {
-    const limitText = error instanceof JsonTextError ? limitTexts.get(error.problem) : undefined;
-    if (limitText !== undefined) throw new FuturestoreError('LIMIT_EXCEEDED', limitText);
-    throw invalid(`the body is not valid JSON: ${errorMessage(error)}`);
+    throw refusalOf(error);
   }
 };
 
-/** Throws INVALID_ARGUMENT for invalid JSON, and LIMIT_EXCEEDED for too much of it. No message quotes the text, which may hold a secret. */
+/** Throws INVALID_ARGUMENT for invalid JSON, and VALUE_TOO_LARGE. No message quotes the text, which may hold a secret. */
 export const parseExactly = (text: string): unknown => {
   const body = toPlain(parse(text));
   if (body instanceof LongNumber) throw invalid('the body must be a JSON object');
