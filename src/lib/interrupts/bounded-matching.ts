@@ -10,10 +10,15 @@ export const matchingMsMax = 1000;
 
 let hasLinearFallback = false;
 
-/** Undefined if the work was stopped. It may be started several times. */
-export const boundedMatching = <Result>(work: () => Result): { readonly result: Result } | undefined => {
+/** V8 decides whether an expression may fall back when it is created, so the flag must be set before. */
+export const untrustedRegExp = (source: string, flags?: string): RegExp => {
   if (!hasLinearFallback) setV8Flags('boundBacktracking');
   hasLinearFallback = true;
+  return new RegExp(source, flags);
+};
+
+/** Undefined if the work was stopped. It may be started several times. */
+export const boundedMatching = <Result>(work: () => Result): { readonly result: Result } | undefined => {
   const before = process.threadCpuUsage();
   for (;;) {
     const finished = withinTime(matchingMsMax, () => ({ result: work() }));

@@ -1,4 +1,5 @@
 /** A `Pattern` that backtracks gives its exact result, or a refusal that names the cause. */
+import { execFileSync } from 'node:child_process';
 import { fc, test } from '@fast-check/vitest';
 import { expect, vi } from 'vitest';
 import { boundedMatching } from '../../../src/lib/interrupts/index.ts';
@@ -21,12 +22,22 @@ test.each([String.raw`^([a-z0-9]+[._-]?)+$`, String.raw`\A([a-z0-9]+[._-]?)+\z`,
   },
 );
 
+test('the first pattern of a process gives its exact result too', () => {
+  const types = new URL('../../../src/orchestration/plans/model/types/types.ts', import.meta.url);
+  const script = `import { parseType } from '${types.href}';
+    console.log(parseType('Pattern[/^(a+)+$|!/]').type.take('${wrong}'));`;
+  expect(execFileSync(process.execPath, ['--input-type=module', '-e', script]).toString()).toBe(`${wrong}\n`);
+});
+
 test('a value that cannot be decided is refused with the cause, also through an alias and an array', () => {
   const aliases = { host: 'Pattern[/^([[:alnum:]]{1,63}[.]?)+$/]' };
   const type = typeInScope('Array[Host]', { aliases, onUnchecked: expect.fail });
   const value = Array.from({ length: 1000 }, () => wrong);
   expect(type.take(value)).toBeUndefined();
   expect(type.refusalOf(value)).toContain('checking that took more than 1000 ms');
+  // The interrupted check must not decide the next one.
+  const next = [wrong];
+  expect([type.take(next), type.refusalOf(next)]).toEqual([undefined, type.refusalOf(value)]);
   expect(type.take(['a.b'])).toEqual(['a.b']);
 });
 

@@ -1,4 +1,5 @@
 /** Translates Ruby's regular expressions, which Puppet's `Pattern` uses, into JavaScript's. */
+import { untrustedRegExp } from '../../../../lib/interrupts/index.ts';
 
 /** Only thrown and caught in this file. */
 class Unsupported extends Error {}
@@ -226,12 +227,12 @@ const astralCharacter = /[\u{10000}-\u{10ffff}]/u;
 export const rubyMatcher = (ruby: string): ((text: string) => boolean) | string => {
   try {
     const source = javaScriptSource(ruby);
-    const unicode = new RegExp(source, 'u');
+    const unicode = untrustedRegExp(source, 'u');
     // Avoid the `u` flag unless the pattern or the text needs it: only without it can V8 fall back to its linear-time engine.
     const usesProperties = /\\[pP]\{/.test(source);
     if (usesProperties) return (text) => unicode.test(text);
-    const plain = new RegExp(source);
-    const singleLine = new RegExp(javaScriptSource(ruby, { isForSingleLine: true }));
+    const plain = untrustedRegExp(source);
+    const singleLine = untrustedRegExp(javaScriptSource(ruby, { isForSingleLine: true }));
     return (text) => {
       if (astralCharacter.test(text)) return unicode.test(text);
       return (text.includes('\n') ? plain : singleLine).test(text);

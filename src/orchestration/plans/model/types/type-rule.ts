@@ -50,11 +50,18 @@ export const parameterTypeOf = (rule: Rule, isOptional = rule.fits(null)): Param
   refusalOf: () => `must be ${rule.what}`,
 });
 
-/** For a type that contains a `Pattern`. The limit applies to a whole value, because an array could otherwise multiply it. */
-export const withTimeLimit = (type: ParameterType): ParameterType => {
+/**
+ * For a type that contains a `Pattern`. The limit applies to a whole value, because an array could otherwise multiply it. `reset` discards
+ * what an interrupted check has left behind.
+ */
+export const withTimeLimit = (type: ParameterType, reset: () => void): ParameterType => {
   const undecided = new Set<ParameterValue>();
   const bounded = <Result>(value: ParameterValue, check: () => Result, otherwise: Result): Result => {
-    const finished = undecided.has(value) ? undefined : boundedMatching(check);
+    if (undecided.has(value)) return otherwise;
+    const finished = boundedMatching(() => {
+      reset();
+      return check();
+    });
     if (finished !== undefined) return finished.result;
     undecided.add(value);
     return otherwise;

@@ -58,6 +58,8 @@ const invalidTypeMessage = (text: string): string =>
 class TypeCompiler {
   readonly #scope: TypeScope | undefined;
   readonly #aliasRules = new Map<string, Rule>();
+  /** For each cycle guard, the values that it is checking. */
+  readonly #inProgress: Set<ParameterValue>[] = [];
   #hasPattern = false;
 
   constructor(scope?: TypeScope) {
@@ -77,7 +79,10 @@ class TypeCompiler {
   /** `rule` comes from this compiler's `parse`. */
   typeOf(rule: Rule): ParameterType {
     const type = parameterTypeOf(rule);
-    return this.#hasPattern ? withTimeLimit(type) : type;
+    if (!this.#hasPattern) return type;
+    return withTimeLimit(type, () => {
+      for (const values of this.#inProgress) values.clear();
+    });
   }
 
   /** Returns the rule from `make`. If that fails for a task's type, reports it and returns a rule that accepts any value except null. */
@@ -124,13 +129,17 @@ class TypeCompiler {
   /** An alias can refer to itself. So a rule that forwards to the definition is registered before the definition is compiled. */
   #compileAlias(name: string, definition: string): Rule {
     const target: { rule?: Rule } = {};
+    const [checked, converted] = [new Set<ParameterValue>(), new Set<ParameterValue>()];
+    this.#inProgress.push(checked, converted);
     const forwardingRule: Rule = {
       what: `a ${name}`,
       fits: withCycleGuard({
+        inProgress: checked,
         compute: (value) => target.rule?.fits(value) ?? false,
         onCycle: () => false,
       }),
       convert: withCycleGuard({
+        inProgress: converted,
         compute: (value) => convertIfNeeded(target.rule, value),
         onCycle: (value) => value,
       }),
@@ -147,13 +156,14 @@ type ValueFunction<Result> = (value: ParameterValue) => Result;
 
 /** Wraps `compute`, so that a recursive call with the same value goes to `onCycle`. Otherwise `A = Variant[A, String]` would loop. */
 const withCycleGuard = <Result>({
+  inProgress,
   compute,
   onCycle,
 }: {
+  readonly inProgress: Set<ParameterValue>;
   readonly compute: ValueFunction<Result>;
   readonly onCycle: ValueFunction<Result>;
 }): ValueFunction<Result> => {
-  const inProgress = new Set<ParameterValue>();
   return (value) => {
     if (inProgress.has(value)) return onCycle(value);
     inProgress.add(value);
