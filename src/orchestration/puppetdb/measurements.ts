@@ -42,7 +42,7 @@ const cloudPaths = [
 const cloudFacts: ReadonlySet<unknown> = new Set(cloudPaths.map(([fact]) => fact));
 /** EC2 describes credentials in JSON text. The rest of that text, such as the instance profile, is configuration. */
 const renewalTime = /"LastUpdated" *: *"[^"]*"/;
-const sizes: Path = ['size', 'size_bytes'];
+const sizes: ReadonlySet<string> = new Set(['size', 'size_bytes']);
 
 const wordsIn = (query: unknown): readonly string[] => {
   if (Array.isArray(query)) return query.flatMap(wordsIn);
@@ -104,7 +104,7 @@ export class Measurements {
   /** A dataset's size is what it holds plus what its pool has free. Other file systems change their size only when they are resized. */
   #isZfsSize(path: Path, mount: Row, key: string): boolean {
     const isZfs = path.length === 2 && path[0] === 'mountpoints' && mount['filesystem'] === 'zfs';
-    return this.list === 'extended' && isZfs && sizes.includes(key) && !this.#isNamed(['mountpoints', key]);
+    return this.list === 'extended' && isZfs && sizes.has(key) && !this.#isNamed(['mountpoints', key]);
   }
 
   #isNamed(keys: unknown): boolean {

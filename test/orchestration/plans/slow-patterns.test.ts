@@ -31,7 +31,7 @@ test('the first pattern of a process gives its exact result too', () => {
 
 test('a value that cannot be decided is refused with the cause, also through an alias and an array', () => {
   const aliases = { host: 'Pattern[/^([[:alnum:]]{1,63}[.]?)+$/]' };
-  const type = typeInScope('Array[Host]', { aliases, onUnchecked: expect.fail });
+  const type = typeInScope('Array[Host]', { aliases, onUnchecked: (problem) => expect.fail(problem) });
   const value = Array.from({ length: 1000 }, () => wrong);
   expect(type.take(value)).toBeUndefined();
   expect(type.refusalOf(value)).toContain('checking that took more than 1000 ms');
