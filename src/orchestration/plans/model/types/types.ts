@@ -10,6 +10,7 @@ import {
   convertIfNeeded,
   parameterTypeOf,
   TypeProblem,
+  withTimeLimit,
   type ParameterType,
   type Rule,
 } from './type-rule.ts';
@@ -35,9 +36,10 @@ const aliasDescriptionLengthMax = 80;
 /** Parses the type of a plan's parameter, such as `Integer[1, 10]` or `Enum['blue', 'green']`. */
 export const parseType = (text: string): ParsedType => {
   try {
-    const rule = new TypeCompiler().parse(text);
+    const compiler = new TypeCompiler();
+    const rule = compiler.parse(text);
     // Callers recognize `anyType` by its identity, so it must not be copied.
-    return { ok: true, type: rule === anyType ? anyType : parameterTypeOf(rule) };
+    return { ok: true, type: rule === anyType ? anyType : compiler.typeOf(rule) };
   } catch (error) {
     if (error instanceof TypeProblem) return { ok: false, problem: error.message };
     throw error;
@@ -45,8 +47,10 @@ export const parseType = (text: string): ParsedType => {
 };
 
 /** The type of a task's parameter. */
-export const typeInScope = (text: string, scope: TypeScope): ParameterType =>
-  parameterTypeOf(new TypeCompiler(scope).parse(text));
+export const typeInScope = (text: string, scope: TypeScope): ParameterType => {
+  const compiler = new TypeCompiler(scope);
+  return compiler.typeOf(compiler.parse(text));
+};
 
 const invalidTypeMessage = (text: string): string =>
   `${forMessage(text)} is not a valid type: write a type such as String, Integer[1, 10] or Enum['a', 'b']`;
@@ -54,6 +58,9 @@ const invalidTypeMessage = (text: string): string =>
 class TypeCompiler {
   readonly #scope: TypeScope | undefined;
   readonly #aliasRules = new Map<string, Rule>();
+  /** For each cycle guard, the values that it is checking. */
+  readonly #inProgress: Set<ParameterValue>[] = [];
+  #hasPattern = false;
 
   constructor(scope?: TypeScope) {
     this.#scope = scope;
@@ -66,6 +73,15 @@ class TypeCompiler {
       const syntax = typeSyntaxOf(text);
       if (syntax === undefined) throw new TypeProblem(invalidTypeMessage(text));
       return this.#compile(syntax, text);
+    });
+  }
+
+  /** `rule` comes from this compiler's `parse`. */
+  typeOf(rule: Rule): ParameterType {
+    const type = parameterTypeOf(rule);
+    if (!this.#hasPattern) return type;
+    return withTimeLimit(type, () => {
+      for (const values of this.#inProgress) values.clear();
     });
   }
 
@@ -85,6 +101,7 @@ class TypeCompiler {
     return this.#orUnchecked(name, () => {
       const make = ruleMakersByName.get(name.toLowerCase());
       if (make === undefined) return this.#nonBuiltInRule(name);
+      if (name.toLowerCase() === 'pattern') this.#hasPattern = true;
       const compileArgument = (argument: Syntax): Rule => {
         if (argument.kind !== 'type') throw new TypeProblem(invalidTypeMessage(text));
         return this.#compile(argument, text);
@@ -112,13 +129,17 @@ class TypeCompiler {
   /** An alias can refer to itself. So a rule that forwards to the definition is registered before the definition is compiled. */
   #compileAlias(name: string, definition: string): Rule {
     const target: { rule?: Rule } = {};
+    const [checked, converted] = [new Set<ParameterValue>(), new Set<ParameterValue>()];
+    this.#inProgress.push(checked, converted);
     const forwardingRule: Rule = {
       what: `a ${name}`,
       fits: withCycleGuard({
+        inProgress: checked,
         compute: (value) => target.rule?.fits(value) ?? false,
         onCycle: () => false,
       }),
       convert: withCycleGuard({
+        inProgress: converted,
         compute: (value) => convertIfNeeded(target.rule, value),
         onCycle: (value) => value,
       }),
@@ -135,13 +156,14 @@ type ValueFunction<Result> = (value: ParameterValue) => Result;
 
 /** Wraps `compute`, so that a recursive call with the same value goes to `onCycle`. Otherwise `A = Variant[A, String]` would loop. */
 const withCycleGuard = <Result>({
+  inProgress,
   compute,
   onCycle,
 }: {
+  readonly inProgress: Set<ParameterValue>;
   readonly compute: ValueFunction<Result>;
   readonly onCycle: ValueFunction<Result>;
 }): ValueFunction<Result> => {
-  const inProgress = new Set<ParameterValue>();
   return (value) => {
     if (inProgress.has(value)) return onCycle(value);
     inProgress.add(value);
