@@ -18,12 +18,12 @@ export const group: Group = {
         fill(admin, true, 500 * site.scale),
       );
       await site.measureCall('`reruns`', 'reruns', `${500 * site.scale} of`);
-      await site.measure('Inputs of a tenth change, until reruns start', async () => {
+      await site.measure('Inputs of a tenth change, until the first rerun', async () => {
         const changed = range(10);
         await site.write(
           changed.map((at) => resolveOperation(`shared/group${at}/value0`, 'new', { supersede: true })),
         );
-        await admin.awaitMany('nodes/*/orders/*/*', { ...patient, atLeast: changed.length });
+        await admin.awaitMany('nodes/*/orders/*/*', patient);
       });
     } finally {
       stopped.abort();

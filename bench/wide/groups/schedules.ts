@@ -10,7 +10,7 @@ const plan =
 export const group: Group = {
   run: async (site) => {
     const count = 50 * site.scale;
-    await addNodes(site, count);
+    await addNodes(site, 500);
     site.save('nightly.yaml', plan);
     const orchestration = new Orchestration(site.admin, { plans: planTexts({ nightly: plan }) });
     const add = (index: number, atMs: number): Promise<unknown> =>
