@@ -4,6 +4,7 @@
  */
 import { recordChecksum } from './record-checksum.ts';
 
+export { crc32c, crc32OfRange, dataViewOf } from './crc.ts';
 export { recordChecksum };
 export {
   readSafeInteger,
