@@ -24,6 +24,7 @@ import { readFuture, readFutureField, stateNames } from './plain-futures.ts';
 import { writeFuture, writeOperation } from './plain-messages.ts';
 import type { PlainWriter } from './plain-writer.ts';
 import { isRequestId } from './request-checks.ts';
+import { keyProblem } from './scopes/index.ts';
 import { checkedFuture, requestIdToSend } from './server-frames.ts';
 import type { StrictReader } from './strict-reader.ts';
 
@@ -31,12 +32,12 @@ export { readFuture };
 
 // Field numbers in agent.proto.
 const requestFields = { write: 5, get: 6 } as const;
-const answerFields = { write: 5, get: 6, await: 8 } as const;
+const answerFields = { write: 5, get: 6, list: 7, await: 8 } as const;
 const frameFields = { answers: 2, pushes: 3 } as const;
 
 // ---- to bytes ----
 
-/** Writes an agent.Answer to a get or an await. For other answers it writes nothing, and returns false. */
+/** Writes an agent.Answer to a get, a list or an await. For other answers it writes nothing, and returns false. */
 export function writeReadAnswer(writer: PlainWriter, { id, body }: Answer): boolean {
   switch (body.kind) {
     case 'got':
@@ -44,6 +45,14 @@ export function writeReadAnswer(writer: PlainWriter, { id, body }: Answer): bool
       writer.uint32(delimitedTag(answerFields.get)).fork();
       if (body.revision !== 0) writer.uint32(varintTag(1)).uint64(numberToSend(body.revision));
       if (body.future !== undefined) writeFutureField(writer, body.future);
+      writer.ldelim();
+      return true;
+    case 'listed':
+      writer.uint32(varintTag(1)).uint64(requestIdToSend(id));
+      writer.uint32(delimitedTag(answerFields.list)).fork();
+      if (body.revision !== 0) writer.uint32(varintTag(1)).uint64(numberToSend(body.revision));
+      for (const future of body.futures) writeFutureField(writer, future);
+      if (body.next) writer.uint32(delimitedTag(3)).string(body.next);
       writer.ldelim();
       return true;
     case 'awaited':
@@ -58,7 +67,7 @@ export function writeReadAnswer(writer: PlainWriter, { id, body }: Answer): bool
   }
 }
 
-/** GetResult and AwaitResult both have their futures in field 2. */
+/** GetResult, ListResult and AwaitResult all have their futures in field 2. */
 function writeFutureField(writer: PlainWriter, future: Future): void {
   writer.uint32(delimitedTag(2)).fork();
   writeFuture(writer, future);
@@ -125,7 +134,7 @@ function readGet(reader: StrictReader, end: number): Request | undefined {
 
 // ---- from bytes: what servers send ----
 
-/** AwaitResult, WriteResult and Push each have their list in field 2. No other field may repeat. */
+/** ListResult, AwaitResult, WriteResult and Push each have their list in field 2. No other field may repeat. */
 const listTag = delimitedTag(2);
 
 /** agent.GetResult */
@@ -144,6 +153,29 @@ function readGot(reader: StrictReader, end: number): AnswerBody | undefined {
     } else return notPlain;
   }
   return reader.pos === end && revision !== Infinity ? { kind: 'got', revision, future } : notPlain;
+}
+
+/** agent.ListResult */
+function readListed(reader: StrictReader, end: number): AnswerBody | undefined {
+  let revision = 0;
+  const futures: Future[] = [];
+  let next: string | undefined;
+  let previousTag = 0;
+  while (reader.pos < end) {
+    const tag = reader.tag();
+    if (!isInOrder(previousTag, tag, listTag)) return notPlain;
+    previousTag = tag;
+    if (tag === varintTag(1)) revision = reader.uint64();
+    else if (tag === listTag) {
+      const future = readFutureField(reader, end);
+      if (future === undefined) return notPlain;
+      futures.push(future);
+    } else if (tag === delimitedTag(3)) next = reader.stringVerify();
+    else return notPlain;
+  }
+  const plain =
+    reader.pos === end && revision !== Infinity && (next === undefined || keyProblem(next) === undefined);
+  return plain ? { kind: 'listed', revision, futures, next } : notPlain;
 }
 
 /** agent.AwaitResult */
@@ -207,7 +239,7 @@ function readOperationResult(reader: StrictReader, end: number): OperationResult
   return { generation, state, revision, unchanged };
 }
 
-/** agent.Answer up to `end`, if it answers a write, a get or an await. */
+/** agent.Answer up to `end`, if it answers a write, a get, a list or an await. */
 function readAnswer(reader: StrictReader, end: number): Answer | undefined {
   if (readTagBefore(reader, end) !== varintTag(1)) return notPlain;
   const id = reader.uint64();
@@ -218,6 +250,7 @@ function readAnswer(reader: StrictReader, end: number): Answer | undefined {
   let body: AnswerBody | undefined;
   if (tag === delimitedTag(answerFields.write)) body = readWritten(reader, end);
   else if (tag === delimitedTag(answerFields.get)) body = readGot(reader, end);
+  else if (tag === delimitedTag(answerFields.list)) body = readListed(reader, end);
   else if (tag === delimitedTag(answerFields.await)) body = readAwaited(reader, end);
   return body === undefined ? notPlain : { id, body };
 }
@@ -330,7 +363,7 @@ interface PlainServerFrame {
 }
 
 /**
- * Reads an agent.ServerFrame, if it has only pushes of futures, and answers to writes, gets and awaits. Otherwise it rewinds the reader,
+ * Reads an agent.ServerFrame, if it has only pushes of futures, and answers to writes, gets, lists and awaits. Otherwise it rewinds the reader,
  * and returns `notPlain`. Throws PROTOCOL_ERROR for a future whose fields contradict each other.
  */
 export function readPlainServerFrame(reader: StrictReader): PlainServerFrame | undefined {

@@ -86,7 +86,7 @@ export function readFuture(reader: StrictReader, end: number): Future | undefine
   const optionalTimesSum =
     (expiresAtMs ?? 0) + (deadlineAtMs ?? 0) + (producerGoneSinceMs ?? 0) + (producerLostAtMs ?? 0);
   if (generation + revision + changedAtMs + optionalTimesSum === Infinity) return notPlain;
-  return {
+  const future: { -readonly [Name in keyof Future]: Future[Name] } = {
     key,
     generation,
     state,
@@ -95,13 +95,14 @@ export function readFuture(reader: StrictReader, end: number): Future | undefine
     sensitive,
     producer,
     changedAtMs,
-    ...(value === undefined ? undefined : { value: copyBytes(value) }),
-    ...(rejection === undefined ? undefined : { rejection }),
-    ...(expiresAtMs === undefined ? undefined : { expiresAtMs }),
-    ...(deadlineAtMs === undefined ? undefined : { deadlineAtMs }),
-    ...(producerGoneSinceMs === undefined ? undefined : { producerGoneSinceMs }),
-    ...(producerLostAtMs === undefined ? undefined : { producerLostAtMs }),
   };
+  if (value !== undefined) future.value = copyBytes(value);
+  if (rejection !== undefined) future.rejection = rejection;
+  if (expiresAtMs !== undefined) future.expiresAtMs = expiresAtMs;
+  if (deadlineAtMs !== undefined) future.deadlineAtMs = deadlineAtMs;
+  if (producerGoneSinceMs !== undefined) future.producerGoneSinceMs = producerGoneSinceMs;
+  if (producerLostAtMs !== undefined) future.producerLostAtMs = producerLostAtMs;
+  return future;
 }
 
 /** Reads a future with its length prefix. Throws PROTOCOL_ERROR if its fields contradict each other. */

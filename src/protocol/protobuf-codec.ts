@@ -63,7 +63,7 @@ import {
   streamPacketToMessage,
 } from './stream-messages.ts';
 import type { StreamPacket } from './stream-packets.ts';
-import { partsPerFrameMax, StrictReader } from './strict-reader.ts';
+import { partsPerFrameMax, partsWithoutBound, StrictReader } from './strict-reader.ts';
 
 // A tag is the field's number in agent.proto, shifted by three, plus its wire type.
 const varintTag = (field: number): number => field << 3;
@@ -309,6 +309,6 @@ export const protobufCodec: FrameCodec = {
     return encodeFrame(writeServerFrame, frame);
   },
   decodeServerFrame(bytes) {
-    return decodeWith(readServerFrame, bytes, Number.POSITIVE_INFINITY);
+    return decodeWith(readServerFrame, bytes, partsWithoutBound);
   },
 };

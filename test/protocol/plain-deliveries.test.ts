@@ -30,7 +30,7 @@ const pushMessage = ({
 /** The frames that servers send most often. */
 const plainFrame = serverFrame
   .map(({ answers, pushes }) => ({
-    answers: answers.filter(({ body }) => ['got', 'awaited', 'written'].includes(body.kind)),
+    answers: answers.filter(({ body }) => ['got', 'listed', 'awaited', 'written'].includes(body.kind)),
     pushes: pushes
       .filter(({ ended }) => ended === undefined)
       .map((push) => ({ ...push, changes: push.changes.filter(({ kind }) => kind === 'future') })),
@@ -125,6 +125,11 @@ describe('by hand and by the generated code', () => {
       { numRuns: 1000 },
     );
   });
+});
+
+test('a page is refused if the key for the next one is invalid', () => {
+  const bytes = agent.ServerFrame.encode({ answers: [{ id: 1, list: { next: 'a//b' } }] }).finish();
+  expect(() => protobufCodec.decodeServerFrame(bytes)).toThrow('answer.list.next');
 });
 
 test('a change for several subscriptions in one frame is decoded once', () => {
