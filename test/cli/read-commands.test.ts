@@ -329,6 +329,17 @@ describe('list', () => {
     ]);
   });
 
+  test('--json has a safe line for each key of each page, with its own time', async () => {
+    const client = listing(4, (index) =>
+      future(`k/${index}`, { changedAtMs: index >> 1, value: Buffer.from('\u202e') }),
+    );
+    const { stdout } = await runCommand(['list', '**', '--values', '--json'], { client });
+    expect(stdout).toMatch(/^\[\n(\{[ -~]*\},\n){3}\{[ -~]*\}\n\]\n$/);
+    expect(JSON.parse(stdout)).toMatchObject(
+      [0, 0, 1, 1].map((ms) => ({ value: '\u202e', changedAt: new Date(ms).toISOString() })),
+    );
+  });
+
   test('without matches, prints an empty array or only the headings', async () => {
     const client = listing(0, () => future('x'));
     expect((await runCommand(['list', '**', '--json'], { client })).stdout).toBe('[]\n');

@@ -24,35 +24,37 @@ export const asText = (bytes: Uint8Array): string | undefined => {
   }
 };
 
-const valueAsJson = (value: Uint8Array): { value: string } | { valueBase64: string } => {
-  const text = asText(value);
-  return text === undefined ? { valueBase64: Buffer.from(value).toString('base64') } : { value: text };
+/** The keys of one batch have the same time, and formatting it takes as long as all other fields. */
+let lastChange = { atMs: Number.NaN, text: '' };
+
+const changeTimeText = (atMs: number): string => {
+  if (atMs !== lastChange.atMs) lastChange = { atMs, text: isoTime(atMs) };
+  return lastChange.text;
 };
 
 /** A future as JSON. `reveal`: with its value even if it is sensitive. */
 export const futureAsJson = (future: Future, reveal: boolean): Record<string, unknown> => {
-  const value = future.value !== undefined && (reveal || !future.sensitive) ? valueAsJson(future.value) : {};
-  return {
-    key: future.key,
-    state: future.state,
-    generation: future.generation,
-    revision: future.revision,
-    ...value,
-    ...(future.state === 'resolved' ? { contentType: future.contentType } : {}),
-    sensitive: future.sensitive,
-    ...(future.sealed === undefined ? {} : { sealedFor: future.sealed.for }),
-    // Why a sealed value could not be decrypted. The value is then the ciphertext.
-    ...(future.sealed?.problem === undefined ? {} : { sealedProblem: future.sealed.problem }),
-    ...(future.rejection === undefined ? {} : { rejection: future.rejection }),
-    producer: future.producer,
-    changedAt: isoTime(future.changedAtMs),
-    ...(future.expiresAtMs === undefined ? {} : { expiresAt: isoTime(future.expiresAtMs) }),
-    ...(future.deadlineAtMs === undefined ? {} : { deadlineAt: isoTime(future.deadlineAtMs) }),
-    ...(future.producerGoneSinceMs === undefined
-      ? {}
-      : { producerGoneSince: isoTime(future.producerGoneSinceMs) }),
-    ...(future.producerLostAtMs === undefined ? {} : { producerLostAt: isoTime(future.producerLostAtMs) }),
-  };
+  const { key, state, generation, revision, value, sensitive, sealed, rejection } = future;
+  const { expiresAtMs, deadlineAtMs, producerGoneSinceMs, producerLostAtMs } = future;
+  const json: Record<string, unknown> = { key, state, generation, revision };
+  if (value !== undefined && (reveal || !sensitive)) {
+    const text = asText(value);
+    if (text === undefined) json['valueBase64'] = Buffer.from(value).toString('base64');
+    else json['value'] = text;
+  }
+  if (state === 'resolved') json['contentType'] = future.contentType;
+  json['sensitive'] = sensitive;
+  if (sealed !== undefined) json['sealedFor'] = sealed.for;
+  // Why a sealed value could not be decrypted. The value is then the ciphertext.
+  if (sealed?.problem !== undefined) json['sealedProblem'] = sealed.problem;
+  if (rejection !== undefined) json['rejection'] = rejection;
+  json['producer'] = future.producer;
+  json['changedAt'] = changeTimeText(future.changedAtMs);
+  if (expiresAtMs !== undefined) json['expiresAt'] = isoTime(expiresAtMs);
+  if (deadlineAtMs !== undefined) json['deadlineAt'] = isoTime(deadlineAtMs);
+  if (producerGoneSinceMs !== undefined) json['producerGoneSince'] = isoTime(producerGoneSinceMs);
+  if (producerLostAtMs !== undefined) json['producerLostAt'] = isoTime(producerLostAtMs);
+  return json;
 };
 
 export const writtenAsJson = (

@@ -4,7 +4,7 @@
  * To start quickly, this file does not import the client library. So it recognises that library's errors by their shape, not their class.
  */
 import type { Command } from 'commander';
-import { printableJson } from '../../lib/text/index.ts';
+import { withoutUnprintable } from '../../lib/text/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import type { ClusterStatus, Future } from '../../protocol/index.ts';
 import { blockingOf, type Blocking, type BlockingOptions } from './await-blocking.ts';
@@ -342,11 +342,10 @@ const writeListAsJson = async (
 ): Promise<void> => {
   let isEmpty = true;
   for await (const futures of found) {
-    for (const future of futures) {
-      const prefix = isEmpty ? '[\n' : ',\n';
-      environment.stdout.write(prefix + printableJson(futureAsJson(future, /* reveal */ false)));
-      isEmpty = false;
-    }
+    if (futures.length === 0) continue;
+    const lines = futures.map((future) => JSON.stringify(futureAsJson(future, /* reveal */ false)));
+    environment.stdout.write(`${isEmpty ? '[' : ','}\n${withoutUnprintable(lines.join(',\n'))}`);
+    isEmpty = false;
   }
   environment.stdout.write(isEmpty ? '[]\n' : '\n]\n');
 };
