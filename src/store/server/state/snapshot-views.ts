@@ -7,6 +7,7 @@
  * 2. The view is opened, and part 0 is sent. The client requests the other parts in order, and may repeat its latest request.
  * 3. After the final part, the view is finished: its reader is closed, and that part is kept for a while, in case the answer was lost.
  */
+import { countStreamedBytes } from '../../../lib/garbage/index.ts';
 import { staleSnapshotAdvice, type AnswerBody, type SnapshotReadPart } from '../../../protocol/index.ts';
 import type { SnapshotReader } from '../../disk/index.ts';
 import type { Environment, Logger } from '../environment.ts';
@@ -197,6 +198,7 @@ export class SnapshotViews {
     try {
       const part = await view.reader.next();
       if (part === undefined) throw new Error(`snapshot ${view.id} has ended without a last part`);
+      countStreamedBytes(part.records.length);
       const { point } = view.reader;
       const timeAheadMs = this.#options.timeAheadMs?.();
       view.latestPart = {
