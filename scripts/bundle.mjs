@@ -131,11 +131,15 @@ const orderRunner = () =>
     { format: 'cjs', strict: true, chunkFileNames: `${dirname(runner)}/[name]-[hash].js` },
   );
 
-/** One CommonJS file, because only for a script can V8 save the code that a call has compiled (`cached-script.ts`). */
-const futuresScript = () =>
+/**
+ * One CommonJS file, because only for a script can V8 save the code that a call has compiled (`cached-script.ts`).
+ * @param {string} entry
+ * @param {string} fileName
+ */
+const cachedScript = (entry, fileName) =>
   chunksOf(
     {
-      input: join(source, 'cli/futures/script.ts'),
+      input: join(source, entry),
       plugins: [moduleUrls(source), lighterPackages],
       transform,
     },
@@ -144,13 +148,18 @@ const futuresScript = () =>
       strict: true,
       codeSplitting: false,
       dynamicImportInCjs: false,
-      entryFileNames: 'cli/futures.cjs',
+      entryFileNames: fileName,
     },
   );
 
 /** @returns {Promise<OutputFile[]>} */
 const bundlePrograms = async () => {
-  const chunks = [...(await commandAndLibrary()), ...(await futuresScript()), ...(await orderRunner())];
+  const chunks = [
+    ...(await commandAndLibrary()),
+    ...(await cachedScript('cli/futures/script.ts', 'cli/futures.cjs')),
+    ...(await cachedScript('cli/cluster/snapshot-script.ts', 'cli/snapshot.cjs')),
+    ...(await orderRunner()),
+  ];
   return [
     ...chunks.map(/** @returns {OutputFile} */ ({ fileName, code }) => [join('dist', fileName), code]),
     [join('dist', dirname(runner), 'package.json'), '{ "type": "commonjs" }\n'],

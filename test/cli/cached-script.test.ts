@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -32,6 +33,24 @@ test('a second call keeps the saved code, which only its owner can access', asyn
   expect(await replacesCache()).toBe(false);
   expect(fs.statSync(cache).mode & 0o077).toBe(0);
 });
+
+test.each(['smallHeap', 'exposeCollector'])(
+  'code that is saved after the flags %s is accepted',
+  (purpose) => {
+    const moduleOf = (path: string): string =>
+      JSON.stringify(new URL(`../../build/${path}.js`, import.meta.url));
+    const script = `import { runCached } from ${moduleOf('cli/command/cached-script')};
+    import { setV8Flags } from ${moduleOf('lib/garbage/index')};
+    await runCached(new URL('${pathToFileURL(bundle).href}'), '${cache}', async () => (setV8Flags('${purpose}'), 0));`;
+    const callInNewProcess = (): unknown =>
+      execFileSync(process.execPath, ['--input-type=module', '--eval', script]);
+    fs.rmSync(cache);
+    callInNewProcess();
+    fs.utimesSync(cache, 0, 0);
+    callInNewProcess();
+    expect(fs.statSync(cache).mtimeMs).toBe(0);
+  },
+);
 
 test('after an upgrade the new code runs, even if it has the same length', async () => {
   install(7);

@@ -9,6 +9,7 @@ import process from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
+import { setV8Flags } from '../../lib/garbage/index.ts';
 
 const checksumBytes = 4;
 const writableByOthers = 0o022;
@@ -38,6 +39,7 @@ const saveCode = (file: string, origin: number, script: Script): void => {
   try {
     fs.mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
     fs.rmSync(file, { force: true });
+    setV8Flags('commandDefaults');
     const code = script.createCachedData();
     fs.writeFileSync(file, Buffer.concat([code, checksumOf(origin, code)]), { flag: 'wx', mode: 0o600 });
   } catch {

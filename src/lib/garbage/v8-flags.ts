@@ -31,6 +31,8 @@ const flagsByPurpose = {
 
   /** For commands that stream many small objects: the young generation stops growing, and the heap stays near its live size. */
   smallHeap: ['--semi-space-growth-factor=1', '--heap-growing-percent=50'],
+  /** Undoes `smallHeap` and `exposeCollector`, because V8 refuses saved code that was made under other flags than the present ones. */
+  commandDefaults: ['--semi-space-growth-factor=2', '--heap-growing-percent=0', '--no-expose-gc'],
 
   /** No JIT, a young generation that never grows, and only full collections, so that startup garbage does not grow the heap. */
   relayStartup: [...jitOff, '--semi-space-growth-factor=1', '--gc-global'],
