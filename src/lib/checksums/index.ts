@@ -4,7 +4,6 @@
  */
 import { recordChecksum } from './record-checksum.ts';
 
-export { crc32c, crc32OfRange, dataViewOf } from './crc.ts';
 export { recordChecksum };
 export {
   readSafeInteger,
