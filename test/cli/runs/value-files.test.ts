@@ -65,9 +65,8 @@ describe('a password', () => {
   write('modules/shop/tasks/open.json', '{"parameters":{"word":{"type":"Optional[String]"},"user":{}}}');
 
   const outcomeOf = async (...line: readonly string[]) => {
-    const cluster = new FakeCluster({
-      web1: nodeRecordOf({ takes: ['task', 'script'], knows: ['task', 'script'], catalogKey }),
-    });
+    const takes = ['task', 'script', 'command'] as const;
+    const cluster = new FakeCluster({ web1: nodeRecordOf({ takes, knows: takes, catalogKey }) });
     const options = { workingDirectory: directory.path, client: cluster.client };
     const { code, stderr } = await runCommand(line, options);
     expect(stderr).not.toContain('hunter2');
@@ -81,6 +80,16 @@ describe('a password', () => {
     async (...words) => {
       for (const command of [task, task.with(2, 'shop::open'), plan])
         expect(await outcomeOf(...command, ...words)).toEqual(encrypted);
+    },
+  );
+
+  test.each([['word=@password.txt'], ['--params', '@password.json']])(
+    'in %s is refused for a command, which is stored as text',
+    async (...words) => {
+      write('c.yaml', 'parameters: { word: {} }\nsteps: [{ name: a, command: login $word, targets: web1 }]');
+      const line = plan.with(2, 'c.yaml');
+      expect(await outcomeOf(...line, ...words)).toEqual({ code: 2, isStored: false, isSent: false });
+      expect(await outcomeOf(...line, 'word=typed')).toMatchObject({ code: 0 });
     },
   );
 

@@ -5,7 +5,7 @@ import { referencesIn } from './interpolation.ts';
 import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';
 
-/** A `Sensitive` value is never stored as text. One from a file need not be a secret, so other steps than tasks may use it. */
+/** A `Sensitive` value is never stored as text. One from a file need not be a secret, so a text for people, such as a question, may have it. */
 type Origin = 'sensitive' | 'file';
 
 /** By the name of a parameter. */
@@ -87,8 +87,8 @@ const reportStoredSecrets = (keyword: string, field: YamlPart, names: SecretName
         `$${name} is Sensitive, but would be stored as text for everyone who can read the run: pass it to a task in parameters, which encrypts it`,
       );
     else if (inputKeywords.has(keyword))
-      field.reportWarning(
-        `$${name} comes from a file, but is stored as text for everyone who can read the run: if it is a secret, pass it to a task`,
+      field.hazard(
+        `$${name} comes from a file, but would be stored as text for everyone who can read the run: pass it to a task in parameters, which encrypts it; if it is no secret, give it on the command line, as with "$(cat FILE)"`,
       );
 };
 

@@ -88,12 +88,21 @@ test.each([
   expect(fateOf(compiled(step, { ...options, isStored: true }))).toBe('text');
 });
 
-test('a value from a file may be part of a command, with a warning', () =>
-  expect(
-    compiled('command: login $key, targets: web1', { ...fromFile, encryptsSecrets: true }),
-  ).toMatchObject({
-    warnings: [{ message: expect.stringContaining('is stored as text') as string }],
-  }));
+test.each([
+  'command: login $key, targets: web1',
+  'command: login, env_vars: { KEY: $key }, targets: web1',
+  'script: login.sh, arguments: [$key], targets: web1',
+  'apply: shop, parameters: { word: $key }, targets: web1',
+  'apply: [{ shop: { word: $key } }], targets: web1',
+  `${task}, check: { command: login $key }`,
+  toInner,
+])('a value from a file is refused in %s, unlike a typed one', (step) => {
+  const options = { innerStep: 'command: login $word, targets: web1', encryptsSecrets: true } as const;
+  expect(fateOf(compiled(step, { ...options, ...fromFile }))).toContain(
+    'from a file, but would be stored as text',
+  );
+  expect(fateOf(compiled(step, { ...options, type: 'String' }))).toBe('text');
+});
 
 test.each<[string, Options]>([
   [toTask, {}],
@@ -115,8 +124,9 @@ test('a stored plan passes a Sensitive value as it did, so that nodes of all ver
   expect(result.ok && result.secrets.size).toBe(0);
 });
 
-test('these are no secrets: an Enum with the word Sensitive, and a file for the patch task', () => {
+test('these are no secrets: an Enum with the word Sensitive, and a file for a question or the patch task', () => {
   expect(fateOf(compiled(toTask, { type: "Enum['hunter2', 'Sensitive']" }))).toBe('text');
+  expect(fateOf(compiled('approve: Release $key?', fromFile))).toBe('text');
   const patch = 'task: futurestore::patch, targets: web1, parameters: { packages: [$key] }';
   expect(fateOf(compiled(patch, fromFile))).toBe('text');
 });
