@@ -1,6 +1,14 @@
 /** Orders to restart the machine. A script stands in for `systemctl`, so that no machine restarts. */
 import { spawn, spawnSync } from 'node:child_process';
-import fs, { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import fs, {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -240,7 +248,7 @@ describe("where Puppet's lock cannot be written, as in the sandbox", () => {
 
 describe('under systemd', () => {
   let systemd: { state: string | undefined; questions: number };
-  let failedUnits: readonly string[];
+  let failedUnits: readonly string[] | undefined;
   beforeEach(() => void (failedUnits = ['old.service']));
   const jobs = [
     { unit: 'multi-user.target', isRunning: false },
@@ -264,13 +272,18 @@ describe('under systemd', () => {
     return eventually('the relay polls systemd', () => systemd.questions >= 2);
   };
   /** The boot has not finished when this returns. */
-  const rebooted = async (more: Parameters<Node['give']>[1] = {}, awayMs = 0): Promise<string> => {
+  const rebooted = async (
+    more: Parameters<Node['give']>[1] = {},
+    awayMs = 0,
+    failedAfter = failedUnits,
+  ): Promise<string> => {
     systemd = { state: undefined, questions: 0 };
     const relay = await site.relay({ ...options(), host });
     const order = await node.give(reboot, more);
     await expect.poll(asked).toContain('reboot');
     await relay.close();
     await node.reboot(awayMs);
+    failedUnits = failedAfter;
     systemd.state = 'starting';
     await site.relay({ ...options(), host });
     return order;
@@ -306,6 +319,36 @@ describe('under systemd', () => {
   test('a reboot that a check follows does not wait for the boot', async () => {
     const order = await rebooted({ hasCheck: true });
     failedUnits = ['shop.service'];
+    expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
+  });
+
+  test('a check accepts a newly failed unit, also for the next reboot without a check', async () => {
+    const order = await rebooted({ hasCheck: true }, 0, ['shop.service']);
+    expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
+    systemd.state = undefined;
+    await site.replaceRelay({ ...options(99), host });
+    expect(await node.result(await node.give(reboot))).toMatchObject({ outcome: 'unchanged' });
+  });
+
+  test('a reboot fails if systemd does not list its failed units', async () => {
+    const order = await rebooted();
+    [failedUnits, systemd.state] = [undefined, undefined];
+    expect(await node.result(order)).toMatchObject({
+      outcome: 'failed',
+      cause: expect.stringContaining('did not list') as string,
+    });
+  });
+
+  test('a unit that has failed since an order that needed no reboot is not new at the next reboot', async () => {
+    systemd = { state: undefined, questions: 0 };
+    const relay = await site.relay({ ...options(99), host });
+    expect(await node.result(await node.give(reboot))).toMatchObject({ outcome: 'unchanged' });
+    await relay.close();
+    await node.reboot(0);
+    rmSync(join(site.directory, 'asked'));
+    failedUnits = ['later.service'];
+    const order = await rebooted();
+    systemd.state = undefined;
     expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
   });
 

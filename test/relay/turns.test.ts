@@ -26,6 +26,7 @@ let client: Client;
 let warnings: string[];
 let children: ChildProcess[];
 let systemd: { scheduled: string; isStopping: boolean; bootState?: string | undefined };
+let failedUnits: readonly string[];
 /** Added to the relay's monotonic clock. */
 let skippedMs: number;
 
@@ -43,7 +44,7 @@ const start = async (): Promise<void> => {
       boot: {
         unfinishedState: () => Promise.resolve(systemd.bootState),
         jobs: () => Promise.resolve([]),
-        failedUnits: () => Promise.resolve([]),
+        failedUnits: () => Promise.resolve(failedUnits),
       },
       monotonicMs: () => performance.now() + skippedMs,
     },
@@ -53,7 +54,7 @@ const start = async (): Promise<void> => {
 };
 
 beforeEach(async () => {
-  [warnings, children, skippedMs] = [[], [], 0];
+  [warnings, children, failedUnits, skippedMs] = [[], [], ['old.service'], 0];
   systemd = { scheduled: '', isStopping: false };
   site = await Site.start();
   client = site.connect();
@@ -337,6 +338,40 @@ describe('while the boot has not finished', () => {
     await start();
     await post('release', 'a');
     expect([await post('status'), await stored()]).toEqual([{ state: 'kept' }, 'resolved, TURN_FAILED']);
+  });
+
+  const keptForUnit = async (): Promise<void> => {
+    failedUnits = ['old.service', 'shop.service'];
+    systemd.bootState = undefined;
+    await becomes('resolved, TURN_FAILED');
+    expect((await read()).atWork?.rejection?.message).toContain('since the reboot: shop.service.');
+    await expect.poll(() => post('status')).toEqual({ state: 'kept' });
+  };
+
+  test('a unit that newly fails keeps the turn, also through a second reboot, until it is repaired', async () => {
+    await killedInReboot();
+    await boot('starting');
+    await keptForUnit();
+    const rebootAgain = async (holder: string): Promise<void> => {
+      expect(await acquire(holder, { timeout_ms: undefined })).toMatchObject({ grant: 'kept' });
+      await post('release', holder, { after_reboot: true });
+      await boot('starting');
+      await heldForBoot();
+    };
+    await rebootAgain('b');
+    await keptForUnit();
+    await rebootAgain('c');
+    failedUnits = ['old.service'];
+    await finishBoot();
+  });
+
+  test('a program of the boot does not clear a newly failed unit, and a later one releases the turn', async () => {
+    await rebootInTurn();
+    await acquire('b', { timeout_ms: undefined });
+    await post('release', 'b');
+    await keptForUnit();
+    await acquire('c', { timeout_ms: undefined });
+    expect([await post('release', 'c'), await stored()]).toEqual([{ state: 'done' }, 'absent, absent']);
   });
 
   test('a check decides without the boot', async () => {

@@ -13,7 +13,8 @@ export interface Boot {
   /** systemd's state, such as 'starting'. Undefined if the boot has finished, even with failed units, or if there is no systemd to ask. */
   unfinishedState(): Promise<string | undefined>;
   jobs(): Promise<readonly BootJob[]>;
-  failedUnits(): Promise<readonly string[]>;
+  /** Undefined if systemd has not answered. Empty if there is no systemd to ask. */
+  failedUnits(): Promise<readonly string[] | undefined>;
 }
 
 const systemctlTimeoutMs = 5000;
@@ -54,11 +55,11 @@ export const systemBoot = (root = ''): Boot => ({
     }));
   },
   failedUnits: async () => {
-    const table = await askSystemd(
-      ['list-units', '--state=failed', '--no-legend', '--plain', '--full'],
-      root,
-    );
-    return table?.match(/^\S+/gm) ?? [];
+    // With its legend, even an empty list differs from no answer.
+    const table = await askSystemd(['list-units', '--state=failed', '--plain', '--full'], root);
+    if (table === '' && canReachSystemd(root)) return undefined;
+    // The columns are UNIT, LOAD, ACTIVE, SUB and DESCRIPTION.
+    return [...(table ?? '').matchAll(/^ *(\S+) +\S+ +failed /gm)].map(([, unit = '']) => unit);
   },
 });
 

@@ -17,6 +17,7 @@ import {
   type TaskWork,
 } from '../../orchestration/plans/model/index.ts';
 import { nodeRunKey } from '../../protocol/keys/index.ts';
+import { recordFailedUnits } from '../failed-units.ts';
 import { until } from '../notifier.ts';
 import { modulePath, NodeTasks } from './node-tasks.ts';
 import type { AllowedWork, PackagedPart } from './order-check.ts';
@@ -32,7 +33,7 @@ import { transactionWaitMsMax } from './package-transactions.ts';
 import { runPreparation } from './packages.ts';
 import type { PreparationLimits } from './packages.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
-import { recordFailedUnits, resultAfterReboot, resultWithoutReboot } from './reboot-result.ts';
+import { resultAfterReboot, resultWithoutReboot } from './reboot-result.ts';
 import { possiblyStartedResult } from './results.ts';
 import type { OrderSettings } from './settings.ts';
 import { failedResultOf, withShortCause } from './task.ts';

@@ -2,42 +2,20 @@
  * Decides the result of a reboot order once the relay runs again. The machine is back when its boot has finished, and no unit has newly
  * failed. If a check follows the order, that check decides instead, and the relay's start is enough.
  */
-import { namesText, noBytes } from '../../lib/values/index.ts';
+import { noBytes } from '../../lib/values/index.ts';
 import { isFollowedByCheck, readOrder } from '../../orchestration/plans/records/index.ts';
 import type { OrderResult } from '../../orchestration/plans/model/index.ts';
 import { describeBoot } from '../../orchestration/processes/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
+import { forgetFailedUnits, judgeFailedUnits } from '../failed-units.ts';
 import type { OrderServices } from './order-parts.ts';
 import type { OrderGroup } from './order-start.ts';
 
 const pollMs = 500;
-const unitsNamedMax = 5;
 /** The orchestrator ends the order at its timeout, without knowing the jobs. So the relay reports them a tenth earlier, at most this long. */
 const reportMarginMsMax = 5000;
 /** In the state directory: the id of the latest boot that an order has caused. */
 const orderedBootName = 'ordered-boot';
-
-/** In the state directory: the units that had failed before the latest reboot order, and whether the machine was back after it. */
-const failedBeforeName = 'failed-before-reboot';
-
-const isOrderedBoot = async ({ state, bootId }: OrderServices): Promise<boolean> =>
-  (await state.read(orderedBootName)) === bootId;
-
-interface FailedBefore {
-  readonly units: readonly string[];
-  readonly isBack: boolean;
-}
-
-const failedBefore = async ({ state }: OrderServices): Promise<FailedBefore> =>
-  ((await state.read(failedBeforeName)) as FailedBefore | undefined) ?? { units: [], isBack: true };
-
-/** Call it before a reboot. A unit that has failed after an unsuccessful one stays new, or a resumed run would pass the machine. */
-export const recordFailedUnits = async (relay: OrderServices): Promise<void> => {
-  const [failed, earlier] = [await relay.host.boot.failedUnits(), await failedBefore(relay)];
-  const isRepeated = !earlier.isBack && (await isOrderedBoot(relay));
-  const units = isRepeated ? failed.filter((unit) => earlier.units.includes(unit)) : failed;
-  relay.state.put(failedBeforeName, { units, isBack: false } satisfies FailedBefore);
-};
 
 /** The time that the machine has to finish its boot. Undefined if none of the orders waits for that. */
 const bootTimeoutMsOf = async (relay: OrderServices, group: OrderGroup): Promise<number | undefined> => {
@@ -87,13 +65,10 @@ const failureOfBoot = async (
   const unfinished = await waitForBoot(relay, group, sinceMs);
   if (unfinished !== undefined) return unfinished;
   await relay.connected();
-  const before = await failedBefore(relay);
-  const units = (await relay.host.boot.failedUnits()).filter((unit) => !before.units.includes(unit));
-  if (units.length > 0 && (await bootTimeoutMsOf(relay, group)) !== undefined) {
-    const cause = `units have failed since the reboot: ${namesText(units.slice(0, unitsNamedMax), units.length)}. Repair them, or let a check decide instead`;
-    return { outcome: 'failed', cause, runs: [] };
-  }
-  relay.state.put(failedBeforeName, { ...before, isBack: true } satisfies FailedBefore);
+  const cause = await judgeFailedUnits(relay);
+  if (cause === undefined) return undefined;
+  if ((await bootTimeoutMsOf(relay, group)) !== undefined) return { outcome: 'failed', cause, runs: [] };
+  forgetFailedUnits(relay);
   return undefined;
 };
 
@@ -122,5 +97,8 @@ export const resultWithoutReboot = async (
   sinceMs: number,
   unchanged: OrderResult,
 ): Promise<OrderResult> => {
-  return ((await isOrderedBoot(relay)) ? await failureOfBoot(relay, group, sinceMs) : undefined) ?? unchanged;
+  const isOrderedBoot = (await relay.state.read(orderedBootName)) === relay.bootId;
+  const failure = isOrderedBoot ? await failureOfBoot(relay, group, sinceMs) : undefined;
+  if (failure === undefined) forgetFailedUnits(relay);
+  return failure ?? unchanged;
 };

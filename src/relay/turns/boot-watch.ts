@@ -1,4 +1,4 @@
-/** Finds out when the machine's boot has finished, for the turns that last until then. It asks systemd only while a turn needs to know. */
+/** Finds out when and how the machine's boot has finished, for the turns that last until then. It asks systemd only while a turn needs to know. */
 import { describeBoot } from '../../orchestration/processes/index.ts';
 import type { Host } from '../host.ts';
 import type { RelayLogger } from '../uplink.ts';
@@ -12,16 +12,24 @@ const firstWarningMs = 60_000;
 export class BootWatch {
   /** False until `check` has found it. */
   hasFinished = false;
+  /** Why the machine does not count as back, although its boot has finished. */
+  failure: string | undefined;
   readonly #host: Pick<Host, 'boot' | 'monotonicMs'>;
   readonly #logger: RelayLogger;
+  readonly #findFailure: () => Promise<string | undefined>;
   readonly #startedAtMs: number;
   #checking: Promise<void> | undefined;
   #nextPollMs = 0;
   #nextWarningMs = firstWarningMs;
 
-  constructor(host: Pick<Host, 'boot' | 'monotonicMs'>, logger: RelayLogger) {
+  constructor(
+    host: Pick<Host, 'boot' | 'monotonicMs'>,
+    logger: RelayLogger,
+    findFailure: () => Promise<string | undefined>,
+  ) {
     this.#host = host;
     this.#logger = logger;
+    this.#findFailure = findFailure;
     this.#startedAtMs = host.monotonicMs();
   }
 
@@ -46,6 +54,7 @@ export class BootWatch {
     const elapsedMs = this.#elapsedMs();
     this.#nextPollMs = elapsedMs + Math.min(elapsedMs * pauseShare, pauseMsMax);
     const state = await boot.unfinishedState();
+    if (state === undefined) this.failure = await this.#findFailure();
     this.hasFinished = state === undefined;
     if (state === undefined || elapsedMs < this.#nextWarningMs) return;
     this.#nextWarningMs = 2 * elapsedMs;

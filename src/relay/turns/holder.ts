@@ -33,6 +33,7 @@ import {
   inheritTurn,
   mayTakeOver,
   turnExplainedWithinMs,
+  turnFailure,
   turnStep,
 } from '../../protocol/waiting/index.ts';
 import type {
@@ -169,7 +170,10 @@ export class Holder {
 
   /** The program is done with the turn, which passes to the next node once the boot has finished. */
   get isAwaitingEndOfBoot(): boolean {
-    if (this.#dependencies.boot.hasFinished) return false;
+    return !this.#dependencies.boot.hasFinished && this.#isEndedByBoot();
+  }
+
+  #isEndedByBoot(): boolean {
     const { kind } = this.#programIntent();
     if (this.record.isHeir === true) return kind === 'release' || kind === 'leave';
     return kind === 'release' && !this.#dependencies.processes.areOfThisScope(this.record.processes);
@@ -366,7 +370,11 @@ export class Holder {
   // ---- the program and its processes ----
 
   #currentIntent(): TurnIntent {
-    return this.isAwaitingEndOfBoot ? { kind: 'hold' } : this.#programIntent();
+    if (this.isAwaitingEndOfBoot) return { kind: 'hold' };
+    const { failure } = this.#dependencies.boot;
+    if (failure !== undefined && this.#isEndedByBoot())
+      return { kind: 'keep', rejection: turnFailure(failure) };
+    return this.#programIntent();
   }
 
   #programIntent(): TurnIntent {

@@ -4,9 +4,10 @@
  * A program only states what it wants; the relay records that on disk and makes the changes in the store. The turn therefore ends as the
  * program requested even if the servers are unreachable or the relay restarts, and it lasts as long as the program's processes.
  *
- * If the work reboots the machine, the turn lasts until the next boot has finished. The relay learns of the reboot in three ways: the
- * program announces it beforehand, in case the shutdown kills it; the program ends its turn with `afterReboot`; or the machine is going down
- * at the release. A program that asks for the turn during that boot inherits it, because the boot may be waiting for that program.
+ * If the work reboots the machine, the turn lasts until the next boot has finished, and is kept if a unit has newly failed. The relay
+ * learns of the reboot in three ways: the program announces it beforehand, in case the shutdown kills it; the program ends its turn with
+ * `afterReboot`; or the machine is going down at the release. A program that asks for the turn during that boot inherits it, because the
+ * boot may be waiting for that program.
  *
  * Each program's use of a turn, from its request on, is a `Holder`. It runs a loop that brings the store in line with its record on disk.
  * The methods here change that record, wake the loop, and wait for the result of its next iteration, called an attempt.
@@ -35,6 +36,7 @@ import type {
   TurnProcesses,
   TurnRequest,
 } from '../../protocol/waiting/index.ts';
+import { judgeFailedUnits, recordFailedUnits } from '../failed-units.ts';
 import { Notifier, until } from '../notifier.ts';
 import type { Host } from '../host.ts';
 import { nodeOf } from '../orders/node-record.ts';
@@ -135,7 +137,7 @@ export class Turns {
       processes,
       persist: (record) => options.state.put(diskKeyOf(record), record),
       synced: () => options.state.synced(),
-      boot: new BootWatch(host, options.logger),
+      boot: new BootWatch(host, options.logger, () => judgeFailedUnits(options)),
       isInheritable: (view) => this.#isInheritable(view),
       store: { get: (key) => uplink.client.get(key, { signal: stopping }), batch: options.write },
       node: async () => nodeOf(await until([uplink.changed], () => this.#principal(), stopping)),
@@ -274,6 +276,7 @@ export class Turns {
   /** Records that the holder is about to reboot the machine. If the machine boots before the holder has called `end`, this ending applies. */
   async announceReboot(name: HolderName, endingAfterBoot: TurnEnding): Promise<void> {
     await this.#save(this.#holderOrPlaceholder(name, { endingAfterBoot }), { endingAfterBoot });
+    if (endingAfterBoot.kind === 'release') await recordFailedUnits(this.#options);
   }
 
   /** If the holder's record was lost with the state directory, a placeholder carries the change. Its request is arbitrary. */
@@ -304,6 +307,8 @@ export class Turns {
     const saved = this.#save(holder, { ending, processes });
     const newAttempt = requestAttempt(holder);
     await saved;
+    const isUnannounced = processes.untilReboot === true && holder.record.endingAfterBoot === undefined;
+    if (isUnannounced && ending.kind === 'release') await recordFailedUnits(this.#options);
 
     const pollEnding = (): 'stop waiting' | undefined => {
       const isHeldUntilReboot = outcomeOrThrow(newAttempt())?.kind === 'held';

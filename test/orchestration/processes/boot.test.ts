@@ -34,9 +34,22 @@ test.each([
 });
 
 test('the failed units are listed by name', async () => {
-  const table = 'shop.service loaded failed failed The shop\nsrv.mount    loaded failed failed /srv';
+  const table = `UNIT         LOAD      ACTIVE SUB    DESCRIPTION
+shop.service loaded    failed failed The shop
+srv.mount    not-found failed failed /srv
+
+LOAD   = Reflects whether the unit definition was properly loaded.
+2 loaded units listed.`;
   expect(await bootWith(`echo '${table}'`).failedUnits()).toEqual(['shop.service', 'srv.mount']);
-  expect(await bootWith('true').failedUnits()).toEqual([]);
+});
+
+test.each([
+  ['echo 0 loaded units listed.', withBus, []],
+  ['exit 1', withBus, undefined],
+  ['exit 1', ['run/systemd/system'], []],
+  ['exit 1', [], []],
+])('if systemctl does %j on a machine with %j, the failed units are %j', async (script, paths, units) => {
+  expect(await bootWith(script, paths).failedUnits()).toEqual(units);
 });
 
 test('a systemctl that cannot be started counts as no answer', async () => {
