@@ -70,6 +70,18 @@ const subjectOf = ({ title }: Notification): string =>
 /** As the mail library writes an address into the envelope, but in lower case. */
 const comparable = (address: string): string => address.replace(/[^@]+$/, domainToASCII).toLowerCase();
 
+/** For a message that has reached some of `to`. Only a temporary refusal (4xx), such as greylisting, is retried. */
+const resultOf = (refusals: readonly NodemailerError[], to: readonly string[]): DeliveryResult => {
+  if (refusals.length === 0) return { isDelivered: true };
+  const refused = refusals.map(({ recipient, responseCode }) => `${recipient} (${responseCode})`);
+  const problem = `the mail server refused ${refused.join(', ')}`;
+  const deferred = refusals.flatMap(({ recipient = '', responseCode = 0 }) =>
+    responseCode >= 500 ? [] : comparable(recipient),
+  );
+  if (deferred.length === 0) return { isDelivered: true, problem };
+  return { isDelivered: false, problem, served: to.filter((one) => !deferred.includes(comparable(one))) };
+};
+
 export const mail = async (
   destination: MailDestination,
   notification: Notification,
@@ -109,17 +121,11 @@ export const mail = async (
       headers: { 'Auto-Submitted': 'auto-generated', 'X-Futurestore-Event': notification.type },
       signal: stop.signal,
     });
-    if (rejectedErrors.length === 0) return { isDelivered: true };
-    const refused = rejectedErrors.map(({ recipient, responseCode }) => `${recipient} (${responseCode})`);
-    const problem = `the mail server refused ${refused.join(', ')}`;
-    // Only a temporary refusal (4xx), such as greylisting, is retried.
-    const deferred = rejectedErrors.flatMap(({ recipient = '', responseCode = 0 }) =>
-      responseCode >= 500 ? [] : comparable(recipient),
-    );
-    if (deferred.length === 0) return { isDelivered: true, problem };
-    const done = recipients.filter((address) => !deferred.includes(comparable(address)));
-    return { isDelivered: false, problem, served: [...served, ...done] };
+    return resultOf(rejectedErrors, to);
   } catch (error) {
+    // The library throws if all recipients of this attempt are refused, but the others have the message already.
+    const { rejectedErrors } = error as NodemailerError;
+    if (served.length > 0 && rejectedErrors !== undefined) return resultOf(rejectedErrors, to);
     const problem = stop.signal.aborted
       ? `the mail server did not accept the message within ${timeoutMs / 60_000} minutes`
       : problemOf(error as NodemailerError, name);

@@ -309,6 +309,25 @@ describe('mail', () => {
     expect(mails.map((mail) => mail.to)).toEqual([served, ['Grey@bücher.example']]);
   });
 
+  test('is no longer repeated for a deferred recipient that is then refused for good', async () => {
+    const { destination } = await serverWith();
+    const retry = (served: readonly string[], ...others: readonly string[]) =>
+      send({ ...destination, to: [...served, ...others] }, notification, {
+        consoleUrl: 'https://console.example.com',
+        proxy: undefined,
+        signal: new AbortController().signal,
+        served,
+      });
+    expect(await retry(['ops@example.com'], '550@example.com', '451@example.com')).toEqual({
+      isDelivered: false,
+      problem: 'the mail server refused 550@example.com (550), 451@example.com (451)',
+      served: ['ops@example.com', '550@example.com'],
+    });
+    expect(await retry(['ops@example.com'], '550@example.com')).toMatchObject({ isDelivered: true });
+    // If nobody has the message, the server's settings may be wrong, and may be corrected.
+    expect(await retry([], '550@example.com')).toMatchObject({ isDelivered: false });
+  });
+
   test('is repeated if a recipient was refused temporarily, but not if permanently', async () => {
     const { destination } = await serverWith();
     const to = (other: string) => sendTo({ ...destination, to: ['ops@example.com', other] });
