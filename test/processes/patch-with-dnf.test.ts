@@ -21,6 +21,9 @@ if (dnf5Root === undefined) console.warn('SKIPPED: the task patch is not tried w
 const redHatSettings =
   'gpgcheck=1\ninstallonly_limit=3\nclean_requirements_on_remove=True\nbest=True\nskip_if_unavailable=False\n';
 
+/** As on Fedora, dnf then skips a repository that cannot be read. */
+const skippingSettings = redHatSettings.replace('unavailable=False', 'unavailable=True');
+
 /** dnf 4 wraps the lines of such a package. */
 const longName = `python3-${'long-'.repeat(14)}name`;
 
@@ -125,6 +128,11 @@ describe.each([
       ? ((JSON.parse(stdout) as Record<string, string>)['_output'] ?? '')
       : `failed: ${stderr}`;
   };
+  const configure = (settings: string): void =>
+    write(
+      'changes/etc/dnf/dnf.conf',
+      `[main]\n${settings}reposdir=/srv/repos\nplugins=0\nassumeyes=1\ninstallonlypkgs=kernel-core\n`,
+    );
   const security = { PT_updates: 'security' };
 
   beforeEach(() => {
@@ -134,10 +142,7 @@ describe.each([
     }
     write('changes/opt/patch.sh', readFileSync('puppet/tasks/patch.sh', 'utf8'));
     write('changes/opt/bin/dnf', `#!/bin/sh\nexec /usr/bin/${program} --releasever=9 "$@"\n`);
-    write(
-      'changes/etc/dnf/dnf.conf',
-      `[main]\n${redHatSettings}reposdir=/srv/repos\nplugins=0\nassumeyes=1\ninstallonlypkgs=kernel-core\n`,
-    );
+    configure(redHatSettings);
     write('changes/etc/rpm/macros.test', '%_dbpath /var/lib/test-rpm\n');
     // apt is there, too, and has installed nothing.
     write('changes/var/lib/dpkg/status', '');
@@ -180,6 +185,14 @@ describe.each([
     const kept = 'needy 1-1 is kept back by dnf\n';
     expect(patch({ PT__noop: 'true' })).toBe(`would update ${longName}.noarch -> 2-1\n${kept}`);
     expect(patch()).toBe(`${longName} 1-1 -> 2-1\n${kept}`);
+  });
+
+  test('fails for a repository that cannot be read, which the settings let dnf skip', () => {
+    configure(skippingSettings);
+    install('openssl');
+    offer('base', ['openssl']);
+    write('changes/srv/repos/gone.repo', '[gone]\nname=gone\nbaseurl=file:///none\n');
+    expect(patch()).toMatch(/^failed: [^]*gone/);
   });
 
   test('fails for a failed scriptlet, and again until the package is reinstalled', () => {
