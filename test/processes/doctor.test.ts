@@ -9,7 +9,7 @@ import { isPuppetInstalled } from '../../src/orchestration/work/index.ts';
 import { runCommand } from '../cli/support/command.ts';
 import { OrderNodes } from '../support/order-nodes.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
-import { writeZones } from '../support/zones.ts';
+import { useZones } from '../support/zones.ts';
 
 let cluster: ProcessCluster;
 let nodes: OrderNodes;
@@ -42,7 +42,7 @@ const doctor = async (line: string, aheadMs = 0): Promise<Record<string, unknown
     ['doctor', '--json', '--timeout', '100s', ...line.split(' ')],
     {
       workingDirectory: cluster.path(),
-      variables: { FUTURESTORE_PROFILE: 'admin.yaml', TZDIR: cluster.path('zones') },
+      variables: { FUTURESTORE_PROFILE: 'admin.yaml' },
       now: () => Date.now() + aheadMs,
     },
   );
@@ -167,7 +167,7 @@ test('names a schedule in a zone whose rules have changed since this Node.js', a
   onTestFinished(async () => {
     for (const { key } of (await admin.list('schedules/**')).futures) await admin.delete(key);
   });
-  writeZones(cluster.path('zones'), '9999a');
+  useZones(cluster.path('zones'), '9999a');
   for (const [name, zone] of Object.entries({ moved: 'Europe/Berlin', same: 'Europe/Paris' })) {
     const files = {
       tidy: { file: 'tidy.yaml', text: "steps: [{ name: one, command: 'true', targets: web1 }]" },

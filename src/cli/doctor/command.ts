@@ -97,7 +97,6 @@ const doctor = async (environment: CommandEnvironment, options: DoctorOptions): 
       profile === undefined || isUserSameAsRelay ? undefined : dialAndTrack(profile, tokenFile),
     showUnit: systemdUnits(timeoutMs),
     now: () => environment.now(),
-    zoneDirectory: environment.variables['TZDIR'],
     timeoutMs,
   };
   try {

@@ -50,8 +50,6 @@ export interface Examination {
   readonly dialAsUser: () => Promise<ConnectionAttempt> | undefined;
   readonly showUnit: ShowUnit;
   readonly now: () => number;
-  /** The value of `TZDIR`. */
-  readonly zoneDirectory: string | undefined;
   readonly timeoutMs: number;
 }
 
@@ -91,7 +89,7 @@ const needsAdministrator = (
  * undefined on a server without a relay. `unconnected`: the finding if there is no connection.
  */
 const examineCluster = async (
-  { run, now, zoneDirectory }: Examination,
+  { run, now }: Examination,
   connection: Connection | undefined,
   node: Node | undefined,
   unconnected: readonly Finding[] = noConnection,
@@ -117,9 +115,7 @@ const examineCluster = async (
     return [...findings.filter(({ status }) => status !== 'ok'), ...noStatus];
   });
   await run('secrets', () => (connection === undefined ? unconnected : checkSecrets(connection)));
-  await run('plans', () =>
-    connection === undefined ? unconnected : checkStoredPlans(connection, now, zoneDirectory),
-  );
+  await run('plans', () => (connection === undefined ? unconnected : checkStoredPlans(connection, now)));
   await run('order', () => {
     if (node === undefined) return noRelay;
     return connection === undefined || node.name === undefined

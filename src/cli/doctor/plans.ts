@@ -3,11 +3,11 @@ import {
   ifAllowed,
   judgeStoredPlans,
   listSchedules,
+  outdatedRulesProblem,
   planTexts,
   type ScheduleStatus,
   type StoredPlanVerdict,
 } from '../../orchestration/operations/index.ts';
-import { outdatedRulesProblem } from '../runs/zone-rules.ts';
 import type { Connection } from './connections.ts';
 import { failed, problemsOrOk, skipped, unknown, warning, type Finding } from './findings.ts';
 
@@ -26,23 +26,17 @@ const findingsOfPlan = ({ kind, name, problems }: StoredPlanVerdict): readonly F
         ),
       );
 
-const findingsOfZones = (
-  schedules: readonly ScheduleStatus[],
-  nowMs: number,
-  zoneDirectory: string | undefined,
-): readonly Finding[] => {
+const findingsOfZones = (schedules: readonly ScheduleStatus[], nowMs: number): readonly Finding[] => {
   const upcoming = schedules.filter(({ nextMs }) => nextMs !== undefined);
   return [...Map.groupBy(upcoming, ({ zone }) => zone)].flatMap(([zone, inZone]) => {
-    const problem = outdatedRulesProblem(zone, nowMs, zoneDirectory);
+    const problem = outdatedRulesProblem(zone, nowMs);
     return problem === undefined ? [] : inZone.map(({ name }) => failed(`schedule ${name}: ${problem}`));
   });
 };
 
-/** `zoneDirectory` is the value of `TZDIR`. */
 export const checkStoredPlans = async (
   { client, server, timeoutMs }: Connection,
   now: () => number,
-  zoneDirectory: string | undefined,
 ): Promise<readonly Finding[]> => {
   // Stored plans need no files, and judging them gives no notices.
   const context = { client, timeoutMs, now, source: planTexts({}), notify: () => undefined };
@@ -55,7 +49,7 @@ export const checkStoredPlans = async (
     ];
   const schedules = (await ifAllowed(listSchedules(context, now()))) ?? [];
   return problemsOrOk(
-    [...verdicts.flatMap(findingsOfPlan), ...findingsOfZones(schedules, now(), zoneDirectory)],
+    [...verdicts.flatMap(findingsOfPlan), ...findingsOfZones(schedules, now())],
     `none of the ${verdicts.length} stored plans that ${server.principal} can list would be refused today`,
   );
 };

@@ -6,6 +6,7 @@ import {
   clusterTime,
   findSchedule,
   listSchedules,
+  outdatedRulesProblem,
   pauseSchedule,
   removeSchedule,
   runSchedule,
@@ -36,7 +37,6 @@ import { planHelp } from './check-commands.ts';
 import { confirm } from './confirm.ts';
 import { showStartedRun } from './follow-command.ts';
 import { machineZone } from './machine-zone.ts';
-import { outdatedRulesProblem } from './zone-rules.ts';
 import { nodesText } from './plan-outline.ts';
 import {
   asStrings,
@@ -64,13 +64,20 @@ interface AddOptions extends ClientOptions, ParameterOptions {
 const utcOffsetSuffix = /(?:Z|[+-]\d\d:\d\d)$/;
 
 /** The zone from --zone, or else this machine's. */
-const zoneOf = ({ variables }: CommandEnvironment, options: AddOptions): string => {
+const zoneOf = (environment: CommandEnvironment, options: AddOptions): string => {
+  const { variables } = environment;
   const zone = options.zone ?? machineZone(variables['TZ']) ?? '';
   const problem = zoneProblem(zone);
-  if (problem === undefined) return zone;
-  if (options.zone !== undefined) throw badOption('--zone', options.zone, problem);
-  // The machine's zone is unusable, but a time with an offset is the same in every zone.
+  if (problem !== undefined && options.zone !== undefined) throw badOption('--zone', options.zone, problem);
+  // `addSchedule` checks the rules for a calendar, but gets a single time already converted.
+  const outdated =
+    problem === undefined && options.at !== undefined
+      ? outdatedRulesProblem(zone, environment.now())
+      : undefined;
+  if (problem === undefined && outdated === undefined) return zone;
+  // The zone is unusable, but a time with an offset is the same in every zone.
   if (options.at !== undefined && utcOffsetSuffix.test(options.at)) return 'UTC';
+  if (outdated !== undefined) throw new UsageError(outdated);
   const source = variables['TZ'] === undefined ? '/etc/localtime' : `TZ=${variables['TZ']}`;
   throw new UsageError(
     `the time zone of this machine (${source}) has no unambiguous name: give one, such as --zone Europe/Berlin`,
@@ -121,10 +128,6 @@ const add = async (
   checkScheduleName(name);
   const timing = timingOf(options);
   const zone = zoneOf(environment, options);
-  const outdated = utcOffsetSuffix.test(options.at ?? '')
-    ? undefined
-    : outdatedRulesProblem(zone, environment.now(), environment.variables['TZDIR']);
-  if (outdated !== undefined) throw new UsageError(outdated);
   await withOperations(environment, options, timeoutMs, async (context) => {
     const declared =
       options.published === true

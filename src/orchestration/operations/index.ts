@@ -114,6 +114,7 @@ export {
   removeSchedule,
 } from './schedules/known-schedules.ts';
 export { addSchedule, runSchedule } from './schedules/new-schedule.ts';
+export { outdatedRulesProblem } from './schedules/zone-rules.ts';
 export type { SchedulePreview, ScheduleRequest } from './schedules/new-schedule.ts';
 export { listSchedules, scheduleStatus } from './schedules/status.ts';
 export type { ScheduleStatus } from './schedules/status.ts';

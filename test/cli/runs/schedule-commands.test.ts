@@ -10,7 +10,7 @@ import {
 } from '../../../src/orchestration/plans/records/index.ts';
 import { scheduleKey, stateKeyOfSchedule } from '../../../src/protocol/keys/index.ts';
 import type { Schedule, ScheduleState } from '../../../src/orchestration/plans/model/index.ts';
-import { systemZones, writeZones } from '../../support/zones.ts';
+import { systemZones, useZones } from '../../support/zones.ts';
 import {
   future,
   nowMs,
@@ -229,20 +229,33 @@ describe('without --zone', () => {
   });
 });
 
-test.skipIf(!existsSync(join(systemZones, 'tzdata.zi'))).each([
-  ['9999a', ['--every', '0 3 * * *', '--zone', 'Europe/Berlin'], 2],
-  ['9999a', ['--every', '0 3 * * *', '--zone', 'europe/berlin'], 2],
-  ['9999a', ['--at', '2099-07-01 03:00+01:00', '--zone', 'Europe/Berlin'], 0],
-  ['9999a', ['--every', '0 3 * * *', '--zone', 'Europe/Paris'], 0],
-  ['9999a', ['--every', '0 3 * * *', '--zone', 'UTC'], 0],
-  ['2020a', ['--every', '0 3 * * *', '--zone', 'Europe/Berlin'], 0],
-])('with the time zone rules of %s on the machine, %j exits with %i', async (version, timing, code) => {
-  const zones = join(directory.path, 'zones');
-  writeZones(zones, version);
-  const words = ['add', 'nightly', 'rollback.yaml', ...timing];
-  const outcome = await schedule(new FakeCluster(nodes), words, {
-    variables: { FUTURESTORE_PROFILE: join(directory.path, 'profile.yaml'), TZDIR: zones },
+describe.skipIf(!existsSync(join(systemZones, 'tzdata.zi')))("with the machine's time zone rules", () => {
+  const nightly = ['--every', '0 3 * * *'];
+
+  test.each([
+    ['9999a', nightly, 'Europe/Berlin'],
+    ['9999a', nightly, 'europe/berlin'],
+    ['9999a', ['--at', '2099-07-01 03:00'], 'Europe/Berlin'],
+  ])('of %s, %j in %s is refused', async (version, timing, zone) => {
+    useZones(join(directory.path, 'zones'), version);
+    const words = ['add', 'nightly', 'rollback.yaml', ...timing, '--zone', zone];
+    expect(await schedule(new FakeCluster(nodes), words)).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/differ from those in Node.js .* update Node.js/) as string,
+    });
   });
-  expect(outcome.code, outcome.stderr).toBe(code);
-  if (code !== 0) expect(outcome.stderr).toMatch(/differ from those in Node.js .* update Node.js/);
+
+  test.each([
+    // In Berlin, its time would be shown wrongly, and doctor would fail.
+    ['9999a', ['--at', '2099-07-01 03:00+01:00'], 'Europe/Berlin', 'UTC'],
+    ['9999a', ['--at', '2099-07-01 03:00+01:00'], 'Europe/Paris', 'Europe/Paris'],
+    ['9999a', nightly, 'Europe/Paris', 'Europe/Paris'],
+    ['9999a', nightly, 'UTC', 'UTC'],
+    ['2020a', nightly, 'Europe/Berlin', 'Europe/Berlin'],
+  ])('of %s, %j in %s is stored in %s', async (version, timing, zone, stored) => {
+    useZones(join(directory.path, 'zones'), version);
+    const words = ['add', 'nightly', 'rollback.yaml', ...timing, '--zone', zone, '--json'];
+    const { stdout, stderr } = await schedule(new FakeCluster(nodes), words);
+    expect(JSON.parse(stdout), stderr).toMatchObject({ zone: stored });
+  });
 });

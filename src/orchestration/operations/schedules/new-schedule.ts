@@ -32,6 +32,7 @@ import { launchRun } from '../runs/start.ts';
 import type { StartedRun } from '../runs/start.ts';
 import { askAnyNodeAboutTask } from '../work/asked-tasks.ts';
 import { checkScheduleName, findSchedule, storeSchedule } from './known-schedules.ts';
+import { outdatedRulesProblem } from './zone-rules.ts';
 
 export interface ScheduleRequest {
   readonly name: string;
@@ -65,6 +66,8 @@ const checkTimes = ({ begins, zone, windowMs }: ScheduleRequest, nowMs: number):
     const problem = calendarProblem(begins.calendar, zone, nowMs);
     if (problem !== undefined)
       throw invalidRequest(`the calendar ${JSON.stringify(begins.calendar)} is invalid: ${problem}`);
+    const outdated = outdatedRulesProblem(zone, nowMs);
+    if (outdated !== undefined) throw invalidRequest(outdated);
     return;
   }
   checkPositive('atMs', begins.atMs);

@@ -1,7 +1,7 @@
 /** Node.js has its own time zone rules, which a new tzdata package does not update. A schedule could then be an hour off. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import process from 'node:process';
 
 const hourMs = 3_600_000;
@@ -28,12 +28,9 @@ const firstDifference = (zone: string, file: string, nowMs: number): number | un
   return times.find((ms, hour) => byNode(ms) !== byMachine[hour]?.replace('-00:00', '+00:00'));
 };
 
-/** Why schedules in this valid zone would run at the wrong time, and what to do. `directory` is the value of `TZDIR`. */
-export const outdatedRulesProblem = (
-  zone: string,
-  nowMs: number,
-  directory = '/usr/share/zoneinfo',
-): string | undefined => {
+/** Why schedules in this valid zone would run at the wrong time, and what to do. */
+export const outdatedRulesProblem = (zone: string, nowMs: number): string | undefined => {
+  const directory = resolve(process.env['TZDIR'] || '/usr/share/zoneinfo');
   const [machineVersion = '', nodeVersion = ''] = [versionIn(directory), process.versions['tz']];
   if (machineVersion <= nodeVersion) return undefined;
   // Node.js accepts a name in any case.
