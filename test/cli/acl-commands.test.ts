@@ -290,22 +290,28 @@ describe('acl revoke and restore', () => {
     expect(await runCommand(['acl', 'revoke', ...args], {})).toMatchObject({ code: 2 });
   });
 
-  test('now means the beginning of this second, and a time in the future gives a warning', async () => {
-    const revoke = (instant: string) =>
-      runCommand(['acl', 'revoke', 'agents:web1', '--issued-before', instant], {
+  test('now means the beginning of this second, and a time in the future needs --force', async () => {
+    const revoke = (...words: readonly string[]) =>
+      runCommand(['acl', 'revoke', 'agents:web1', '--issued-before', ...words], {
         client: { revoke: changed, list: noCertificates, ...access(none) },
       });
     const revocation = { kind: 'issued_before', realm: 'agents', name: 'web1', atMs: nowMs };
     const now = await revoke('now');
     expect(now.calls).toContainEqual(['revoke', revocation, { timeoutMs: 30_000 }]);
     expect(now).toMatchObject({ code: 0, stderr: '' });
-    const coming = await revoke('2026-01-02T03:04:05.001Z');
+    const refused = await revoke('2026-01-02T03:04:05.001Z');
+    expect(refused).toMatchObject({
+      code: 2,
+      calls: [],
+      stderr: expect.stringContaining('is in the future'),
+    });
+    const coming = await revoke('2026-01-02T03:04:05.001Z', '--force');
     expect(coming.calls).toContainEqual([
       'revoke',
       { ...revocation, atMs: nowMs + 1 },
       { timeoutMs: 30_000 },
     ]);
-    expect(coming).toMatchObject({ code: 0, stderr: expect.stringContaining('is in the future') });
+    expect(coming).toMatchObject({ code: 0, stderr: '' });
   });
 
   const listing = (futures: readonly Future[]) => (pattern: string) =>

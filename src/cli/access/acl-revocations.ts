@@ -109,16 +109,12 @@ const changeRevocation = async (
   });
 };
 
-/**
- * Warns if --issued-before is in the future, because people who revoke everything issued before a time usually issue new certificates at
- * once.
- */
-const warnOfFutureTime = (environment: CommandEnvironment, revocation: Revocation): void => {
-  if (revocation.kind !== 'issued_before' || revocation.atMs <= startOfSecond(environment.now())) return;
-  const isoTime = new Date(revocation.atMs).toISOString();
-  environment.stderr.write(
-    `futurestore: ${isoTime} is in the future: every certificate issued before then is revoked from the start, ` +
-      'including those that futurestore cert issues now\n',
+/** A time in the future looks like a revocation that starts then. But it would lock out its targets now, and their new certificates too. */
+const checkIsNotInFuture = (revocation: Revocation, nowMs: number): void => {
+  if (revocation.kind !== 'issued_before' || revocation.atMs <= startOfSecond(nowMs)) return;
+  throw new UsageError(
+    `${new Date(revocation.atMs).toISOString()} is in the future, so all credentials would be revoked at once, and so would those issued until then: ` +
+      'use --issued-before now, or add --force',
   );
 };
 
@@ -166,7 +162,7 @@ const revoke = async (
   options: RevokeOptions,
 ): Promise<void> => {
   const revocation = await revocationOf(who, options, environment.now());
-  warnOfFutureTime(environment, revocation);
+  if (options.force !== true) checkIsNotInFuture(revocation, environment.now());
   const until = options.until === undefined ? {} : { untilMs: instantOf('--until', options.until) };
   await changeRevocation(
     environment,
@@ -251,7 +247,7 @@ export const addRevocationCommands = (acl: Command, environment: CommandEnvironm
       '--until <instant>',
       "drop the revocation at this time; the credential's schedules then start again",
     )
-    .option('--force', 'revoke it although the cluster knows only a similar name, or one in another realm')
+    .option('--force', 'revoke it despite a similar name, one in another realm, or a time in the future')
     .addHelpText('after', backdatingHelp)
     .action((who: string, options: RevokeOptions) => revoke(environment, who, options));
   clientCommand(acl, 'revocations')
