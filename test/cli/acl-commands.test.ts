@@ -242,7 +242,7 @@ describe('acl revoke and restore', () => {
     expect(await deleted('agents:web2')).toEqual([deletion('web2', 2)]);
     const serial = new X509Certificate(certificates[0]?.cert ?? '').serialNumber;
     expect(await deleted('agents', '--serial', `0x${serial}`)).toEqual([deletion('web1', 1)]);
-    expect(await deleted('agents', '--issued-before', '2100-01-01T00:00:00Z')).toHaveLength(2);
+    expect(await deleted('agents', '--issued-before', '2100-01-01T00:00:00Z', '--force')).toHaveLength(2);
     expect(await deleted('agents', '--issued-before', '2020-01-01T00:00:00Z')).toEqual([]);
     expect(await deleted('ci', '--token', 'id-1')).toEqual([]);
     expect(await deleted('ci', '--issued-before', '2100-01-01T00:00:00Z')).toEqual([]);

@@ -69,7 +69,13 @@ test(
     const receiver = await Receiver.start();
     onTestFinished(() => receiver.close());
     const mails: string[] = [];
+    const recipients: string[] = [];
     const smtp = new SMTPServer({
+      // The second recipient is greylisted once.
+      onRcptTo: ({ address }, _, done) =>
+        done(
+          recipients.push(address) === 2 ? Object.assign(new Error('later'), { responseCode: 451 }) : null,
+        ),
       authOptional: true,
       disableReverseLookup: true,
       disabledCommands: ['STARTTLS'],
@@ -89,7 +95,7 @@ test(
         server,
         tls: 'none',
         from: 'a@example.com',
-        to: ['b@example.com'],
+        to: ['b@example.com', 'grey@example.com'],
         events: ['run.failed'],
       },
     };
@@ -120,7 +126,8 @@ test(
     );
     await expect
       .poll(() => mails, patiently)
-      .toEqual([expect.stringContaining('Subject: [Futurestore] deploy failed')]);
+      .toEqual([1, 2].map(() => expect.stringContaining('Subject: [Futurestore] deploy failed') as string));
+    expect(recipients).toEqual(['b@example.com', 'grey@example.com', 'grey@example.com']);
 
     // A later run that succeeds ends the incident.
     web1.fails = undefined;

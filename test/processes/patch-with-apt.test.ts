@@ -151,6 +151,13 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
     expect(patch()).toMatch(/^failed: W: Failed to fetch http:\/\/127.0.0.1:1\//);
   });
 
+  test('fails if a source lacks its suite', () => {
+    install({ name: 'ssl', version: '1' });
+    offer('stable', { name: 'ssl', version: '2' });
+    appendFileSync(at('etc/apt/sources.list'), `deb [trusted=yes] file:${at('source')} gone main\n`);
+    expect(patch()).toMatch(/^failed: [^]*\nE: Failed to fetch file:.*gone/);
+  });
+
   test("suspends Ubuntu's needrestart, which apt calls after each transaction", () => {
     install({ name: 'ssl', version: '1' });
     offer('stable', { name: 'ssl', version: '2' });

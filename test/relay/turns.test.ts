@@ -374,6 +374,22 @@ describe('while the boot has not finished', () => {
     expect([await post('release', 'c'), await stored()]).toEqual([{ state: 'done' }, 'absent, absent']);
   });
 
+  test('a unit that has failed between two reboots is not new', async () => {
+    await rebootInTurn();
+    await finishBoot();
+    failedUnits = ['later.service'];
+    await rebootInTurn();
+    await finishBoot();
+  });
+
+  test('a look at the boot before the reboot does not make the relay forget which units had failed', async () => {
+    await killedInReboot();
+    await client.resolve(turnPlanKey('web1', 'other'), '{}');
+    expect(await post('status', undefined, { turn: 'other' })).toEqual({ state: 'busy' });
+    await boot('starting');
+    await keptForUnit();
+  });
+
   test('a check decides without the boot', async () => {
     await killedInReboot({ reason: 'check me' });
     await boot('starting');

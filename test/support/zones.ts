@@ -8,7 +8,7 @@ export const systemZones = '/usr/share/zoneinfo';
 export const useZones = (directory: string, version: string): void => {
   cpSync(join(systemZones, 'Etc/GMT-1'), join(directory, 'Europe/Berlin'), { dereference: true });
   cpSync(join(systemZones, 'Europe/Paris'), join(directory, 'Europe/Paris'), { dereference: true });
-  writeFileSync(join(directory, 'tzdata.zi'), `# version ${version}\n`);
+  writeFileSync(join(directory, 'tzdata.zi'), `# version ${version}\nL Europe/Berlin Arctic/Longyearbyen\n`);
   vi.stubEnv('TZDIR', directory);
   onTestFinished(() => void vi.unstubAllEnvs());
 };

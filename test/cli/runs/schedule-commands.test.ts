@@ -235,6 +235,7 @@ describe.skipIf(!existsSync(join(systemZones, 'tzdata.zi')))("with the machine's
   test.each([
     ['9999a', nightly, 'Europe/Berlin'],
     ['9999a', nightly, 'europe/berlin'],
+    ['9999a', nightly, 'Arctic/Longyearbyen'],
     ['9999a', ['--at', '2099-07-01 03:00'], 'Europe/Berlin'],
   ])('of %s, %j in %s is refused', async (version, timing, zone) => {
     useZones(join(directory.path, 'zones'), version);

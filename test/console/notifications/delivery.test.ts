@@ -279,6 +279,22 @@ describe('retries', () => {
     );
   });
 
+  test('leave out the recipients that an attempt has served while its console was stopping', async () => {
+    const world = await World.start();
+    const { stop } = world.console();
+    world.answer = async () => {
+      await world.sleep(2000);
+      return { ...refused, served: ['dora'] };
+    };
+    await world.fail('r1');
+    while (world.sent.length === 0) await world.pass(0.5);
+    stop.abort();
+    await world.pass(3);
+    world.console();
+    await world.pass(8);
+    expect(world.sent.map(({ served }) => served)).toEqual([undefined, ['dora']]);
+  });
+
   test('Retry-After pauses the whole destination', async () => {
     const world = await World.start();
     world.answer = () =>

@@ -8,11 +8,15 @@ const hourMs = 3_600_000;
 /** Rules are rarely announced further ahead. */
 const hoursCompared = 2 * 366 * 24;
 
-/** Such as '2026b'. Undefined on a machine without tzdata. */
-const versionIn = (directory: string): string | undefined => {
+/** The source of the machine's zone files. Empty on a machine without tzdata. */
+const sourceIn = (directory: string): string => {
   const file = join(directory, 'tzdata.zi');
-  return existsSync(file) ? /^# version (\d{4}[a-z]+)/.exec(readFileSync(file, 'latin1'))?.[1] : undefined;
+  return existsSync(file) ? readFileSync(file, 'latin1') : '';
 };
+
+/** Debian 13 has no files for old names such as Asia/Calcutta, but its source has the line 'L Asia/Kolkata Asia/Calcutta'. */
+const linkTarget = (name: string, source: string): string =>
+  source.matchAll(/^L (\S+) (\S+)$/gm).find(([, , link]) => link === name)?.[1] ?? name;
 
 /** The first hour at which the offset from UTC by the zone's file is not that of Node.js. */
 const firstDifference = (zone: string, file: string, nowMs: number): number | undefined => {
@@ -31,10 +35,12 @@ const firstDifference = (zone: string, file: string, nowMs: number): number | un
 /** Why schedules in this valid zone would run at the wrong time, and what to do. */
 export const outdatedRulesProblem = (zone: string, nowMs: number): string | undefined => {
   const directory = resolve(process.env['TZDIR'] || '/usr/share/zoneinfo');
-  const [machineVersion = '', nodeVersion = ''] = [versionIn(directory), process.versions['tz']];
+  const source = sourceIn(directory);
+  const machineVersion = /^# version (\d{4}[a-z]+)/.exec(source)?.[1] ?? '';
+  const nodeVersion = process.versions['tz'] ?? '';
   if (machineVersion <= nodeVersion) return undefined;
   // Node.js accepts a name in any case.
-  const file = join(directory, Temporal.Now.zonedDateTimeISO(zone).timeZoneId);
+  const file = join(directory, linkTarget(Temporal.Now.zonedDateTimeISO(zone).timeZoneId, source));
   const differenceMs = existsSync(file) ? firstDifference(zone, file, nowMs) : undefined;
   if (differenceMs === undefined) return undefined;
   const day = new Date(differenceMs).toISOString().slice(0, 10);
