@@ -245,7 +245,7 @@ describe('acl revoke and restore', () => {
     expect(await deleted('agents', '--issued-before', '2100-01-01T00:00:00Z', '--force')).toHaveLength(2);
     expect(await deleted('agents', '--issued-before', '2020-01-01T00:00:00Z')).toEqual([]);
     expect(await deleted('ci', '--token', 'id-1')).toEqual([]);
-    expect(await deleted('ci', '--issued-before', '2100-01-01T00:00:00Z')).toEqual([]);
+    expect(await deleted('ci', '--issued-before', '2100-01-01T00:00:00Z', '--force')).toEqual([]);
     expect(await deleted('ci:web2')).toEqual([]);
   });
 

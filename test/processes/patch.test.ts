@@ -165,6 +165,35 @@ describe.skipIf(missing !== undefined)('the plan patch', { timeout: patienceMs }
     await db2.ask('rm /run/reboot-required /run/reboot-required.pkgs && systemctl stop backup shop');
   });
 
+  test('without a check, a unit that a reboot breaks fails the order, and keeps a turn', async () => {
+    const comeBack = async (): Promise<void> => {
+      await on('db2').down();
+      all.set('db2', await machines.bootAgain('db2'));
+    };
+    const failOnceBooted = (name: string): Promise<string> => {
+      const unit = '[Service]\nType=oneshot\nExecStart=/bin/false\n[Install]\nWantedBy=basic.target\n';
+      on('db2').write(`/etc/systemd/system/${name}.service`, unit);
+      return on('db2').ask(`systemctl enable ${name}`);
+    };
+    await failOnceBooted('old');
+    await failOnceBooted('shop');
+    await on('db2').ask('! systemctl start old');
+    const ended = run(['reboot', 'db2', '--profile', cluster.path('admin.yaml')]);
+    await comeBack();
+    const { code, stdout } = await ended;
+    expect([code, stdout]).toEqual([3, expect.stringContaining('since the reboot: shop.service.')]);
+
+    const inTurn =
+      'env FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock /usr/local/bin/futurestore turn shop --';
+    // A machine cannot go down while a process that has entered it from outside is running.
+    await on('db2').ask(`systemd-run --no-block ${inTurn} systemctl reboot`);
+    await comeBack();
+    await expect.poll(turns).toContain('since the reboot: shop.service.');
+    await on('db2').ask('systemctl disable old shop && systemctl reset-failed');
+    await on('db2').ask(`${inTurn} true`);
+    expect(await turns()).not.toContain('db2');
+  });
+
   test('leaves the others alone if a machine stays away', async () => {
     publish('3.0');
     const { code, stdout } = await patch('reboot={"if_required": true, "back_within": "15s"}');

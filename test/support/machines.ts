@@ -221,7 +221,7 @@ export class Machines {
       );
     await own('link', 'set', 'eth0', 'up');
     await eventually(`${name} runs`, async () =>
-      (await machine.run('systemctl is-system-running')).output.includes('running'),
+      /running|degraded/.test((await machine.run('systemctl is-system-running')).output),
     );
     const hosts = this.#names
       .flatMap((one) => this.#addresses(one).map((address) => `${address} ${one} ${one.split('.')[0]}\n`))
