@@ -242,10 +242,10 @@ describe('acl revoke and restore', () => {
     expect(await deleted('agents:web2')).toEqual([deletion('web2', 2)]);
     const serial = new X509Certificate(certificates[0]?.cert ?? '').serialNumber;
     expect(await deleted('agents', '--serial', `0x${serial}`)).toEqual([deletion('web1', 1)]);
-    expect(await deleted('agents', '--issued-before', '2100-01-01T00:00:00Z')).toHaveLength(2);
+    expect(await deleted('agents', '--issued-before', '2100-01-01T00:00:00Z', '--force')).toHaveLength(2);
     expect(await deleted('agents', '--issued-before', '2020-01-01T00:00:00Z')).toEqual([]);
     expect(await deleted('ci', '--token', 'id-1')).toEqual([]);
-    expect(await deleted('ci', '--issued-before', '2100-01-01T00:00:00Z')).toEqual([]);
+    expect(await deleted('ci', '--issued-before', '2100-01-01T00:00:00Z', '--force')).toEqual([]);
     expect(await deleted('ci:web2')).toEqual([]);
   });
 
@@ -290,22 +290,28 @@ describe('acl revoke and restore', () => {
     expect(await runCommand(['acl', 'revoke', ...args], {})).toMatchObject({ code: 2 });
   });
 
-  test('now means the beginning of this second, and a time in the future gives a warning', async () => {
-    const revoke = (instant: string) =>
-      runCommand(['acl', 'revoke', 'agents:web1', '--issued-before', instant], {
+  test('now means the beginning of this second, and a time in the future needs --force', async () => {
+    const revoke = (...words: readonly string[]) =>
+      runCommand(['acl', 'revoke', 'agents:web1', '--issued-before', ...words], {
         client: { revoke: changed, list: noCertificates, ...access(none) },
       });
     const revocation = { kind: 'issued_before', realm: 'agents', name: 'web1', atMs: nowMs };
     const now = await revoke('now');
     expect(now.calls).toContainEqual(['revoke', revocation, { timeoutMs: 30_000 }]);
     expect(now).toMatchObject({ code: 0, stderr: '' });
-    const coming = await revoke('2026-01-02T03:04:05.001Z');
+    const refused = await revoke('2026-01-02T03:04:05.001Z');
+    expect(refused).toMatchObject({
+      code: 2,
+      calls: [],
+      stderr: expect.stringContaining('is in the future'),
+    });
+    const coming = await revoke('2026-01-02T03:04:05.001Z', '--force');
     expect(coming.calls).toContainEqual([
       'revoke',
       { ...revocation, atMs: nowMs + 1 },
       { timeoutMs: 30_000 },
     ]);
-    expect(coming).toMatchObject({ code: 0, stderr: expect.stringContaining('is in the future') });
+    expect(coming).toMatchObject({ code: 0, stderr: '' });
   });
 
   const listing = (futures: readonly Future[]) => (pattern: string) =>
