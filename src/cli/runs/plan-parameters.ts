@@ -138,7 +138,8 @@ export const planParameters = async (
     fromFiles.push(name);
     return valueOfFile(environment, name, path);
   });
-  if (options.params !== undefined && readsFile(options.params)) fromFiles.push(...Object.keys(parameters));
+  const fromParamsFile =
+    options.params !== undefined && readsFile(options.params) ? Object.keys(parameters) : [];
   const within: GivenParameters['within'] = (context) => {
     const { source } = context;
     const nodeList = (path: string): readonly string[] => {
@@ -155,7 +156,7 @@ export const planParameters = async (
       warningPrinter(environment)(`read the nodes of ${name} from the file ${path}`);
       return selectors;
     };
-    return { ...context, source: { ...source, nodeList, fromFiles } };
+    return { ...context, source: { ...source, nodeList, fromFiles, fromParamsFile } };
   };
   return { parameters, within };
 };

@@ -83,15 +83,18 @@ describe('a password', () => {
     },
   );
 
-  test.each([['word=@password.txt'], ['--params', '@password.json']])(
-    'in %s is refused for a command, which is stored as text',
-    async (...words) => {
-      write('c.yaml', 'parameters: { word: {} }\nsteps: [{ name: a, command: login $word, targets: web1 }]');
-      const line = plan.with(2, 'c.yaml');
-      expect(await outcomeOf(...line, ...words)).toEqual({ code: 2, isStored: false, isSent: false });
-      expect(await outcomeOf(...line, 'word=typed')).toMatchObject({ code: 0 });
-    },
-  );
+  test('in a file of its own is refused for a command, unlike a value that is typed or in --params', async () => {
+    write('c.yaml', 'parameters: { word: {} }\nsteps: [{ name: a, command: login $word, targets: web1 }]');
+    write('ordinary.json', '{"word":"2.4"}');
+    const line = plan.with(2, 'c.yaml');
+    expect(await outcomeOf(...line, 'word=@password.txt')).toEqual({
+      code: 2,
+      isStored: false,
+      isSent: false,
+    });
+    expect(await outcomeOf(...line, 'word=typed')).toMatchObject({ code: 0 });
+    expect(await outcomeOf(...line, '--params', '@ordinary.json')).toMatchObject({ code: 0 });
+  });
 
   test('that has expired before it reached a node keeps the run from being resumed', async () => {
     const record = nodeRecordOf({ takes: ['task'], knows: ['task'], catalogKey });

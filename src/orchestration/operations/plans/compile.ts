@@ -104,6 +104,7 @@ class PlanCompiler {
     return {
       encryptsSecrets: true,
       fromFiles: this.#source.fromFiles,
+      fromParamsFile: this.#source.fromParamsFile,
       read: (plan) => opened.read(plan),
       script: (path, planFile) => {
         const script = opened.script(path, planFile);

@@ -22,6 +22,8 @@ export interface PlanSource {
   readonly directory?: string;
   /** The parameters whose values were read from a file or a pipe. Tasks get them encrypted. */
   readonly fromFiles?: readonly string[];
+  /** Those that were read together from one file or pipe. */
+  readonly fromParamsFile?: readonly string[];
   /** Throws if there is no such plan. */
   open(plan: string): OpenedPlan;
   /** The plans in a directory, as `open` takes them. Undefined if `path` is not a directory. */

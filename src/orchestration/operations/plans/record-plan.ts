@@ -55,6 +55,7 @@ export const recordPlan = async <Result extends { readonly ok: boolean }>(
   const missingTasks = new Set<string>();
   const sources: PlanSources = {
     fromFiles: context.source.fromFiles,
+    fromParamsFile: context.source.fromParamsFile,
     read: (name) => {
       const found = opened.read(name);
       if (found !== undefined)

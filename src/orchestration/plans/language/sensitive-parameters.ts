@@ -5,16 +5,22 @@ import { referencesIn } from './interpolation.ts';
 import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';
 
-/** A `Sensitive` value is never stored as text. One from a file need not be a secret, so a text for people, such as a question, may have it. */
-type Origin = 'sensitive' | 'file';
+/**
+ * From the strictest. A `Sensitive` value is never stored as text. One with a file of its own is probably a password, so only a text for
+ * people, such as a question, may have it. A file with all parameters has ordinary values too, so every step may use those.
+ */
+const origins = ['sensitive', 'file', 'params'] as const;
+type Origin = (typeof origins)[number];
 
 /** By the name of a parameter. */
 export type SecretNames = ReadonlyMap<string, Origin>;
 
 /** What the source of a plan knows about secrets. */
 export interface SecretSources {
-  /** The parameters of the outermost plan whose values were read from a file or a pipe, which is how users pass a secret. */
+  /** The parameters of the outermost plan whose values were each read from a file or a pipe, which is how users pass a secret. */
   readonly fromFiles?: readonly string[] | undefined;
+  /** Those that were read together, as with `--params @FILE`. */
+  readonly fromParamsFile?: readonly string[] | undefined;
   /** The caller encrypts the secrets for the nodes. The servers cannot, so a schedule or a published plan passes every value as text. */
   readonly encryptsSecrets?: true;
 }
@@ -29,9 +35,14 @@ export const secretNamesOf = (
   plan: YamlPart,
   values: ReadonlyMap<string, unknown>,
   inherited: SecretNames | undefined,
-  { fromFiles = [], encryptsSecrets }: SecretSources,
+  { fromFiles = [], fromParamsFile = [], encryptsSecrets }: SecretSources,
 ): SecretNames => {
-  const names = new Map(inherited ?? fromFiles.map((name): [string, Origin] => [name, 'file']));
+  const names = new Map<string, Origin>(
+    inherited ?? [
+      ...fromParamsFile.map((name) => [name, 'params'] as const),
+      ...fromFiles.map((name) => [name, 'file'] as const),
+    ],
+  );
   for (const [name, value] of values) {
     const type = plan.field('parameters')?.field(name)?.field('type');
     if (value === null) names.delete(name);
@@ -64,8 +75,8 @@ const secretArguments = (written: YamlPart, step: YamlPart, names: SecretNames):
   for (const argument of Object.keys(after)) {
     // With `parameters: $all`, one reference supplies every argument.
     const used = secretsIn(isMap(before.value) ? before.field(argument)?.value : before.value, names);
-    if (used.length > 0)
-      found.set(argument, used.some((name) => names.get(name) === 'sensitive') ? 'sensitive' : 'file');
+    const strictest = origins.find((origin) => used.some((name) => names.get(name) === origin));
+    if (strictest !== undefined) found.set(argument, strictest);
   }
   return found;
 };
@@ -86,7 +97,7 @@ const reportStoredSecrets = (keyword: string, field: YamlPart, names: SecretName
       field.hazard(
         `$${name} is Sensitive, but would be stored as text for everyone who can read the run: pass it to a task in parameters, which encrypts it`,
       );
-    else if (inputKeywords.has(keyword))
+    else if (names.get(name) === 'file' && inputKeywords.has(keyword))
       field.hazard(
         `$${name} comes from a file, but would be stored as text for everyone who can read the run: pass it to a task in parameters, which encrypts it; if it is no secret, give it on the command line, as with "$(cat FILE)"`,
       );
@@ -110,7 +121,7 @@ export const followSecrets = (
   const found = secretArguments(written, step, names);
   if (task === undefined) return found;
   // No parameter of the built-in patch task is a secret, wherever its value comes from.
-  const secrets = new Map([...found].filter(([, origin]) => task !== patchTask || origin !== 'file'));
+  const secrets = new Map([...found].filter(([, origin]) => task !== patchTask || origin === 'sensitive'));
   if (encryptsSecrets === true) return secrets;
   for (const name of secrets.keys())
     written
