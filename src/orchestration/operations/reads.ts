@@ -24,14 +24,23 @@ export const listAllOrThrow = async (
   options: { readonly timeoutMs: number; readonly values?: boolean },
 ): Promise<readonly Future[]> => {
   const found: Future[] = [];
+  for await (const page of listedPages(client, pattern, options)) found.push(...page);
+  return found;
+};
+
+/** The same futures, for a reader that need not hold them all at once. */
+export async function* listedPages(
+  client: Pick<StoreReader, 'list'>,
+  pattern: string,
+  options: { readonly timeoutMs: number; readonly values?: boolean },
+): AsyncGenerator<readonly Future[], void, undefined> {
   let after: string | undefined = '';
   while (after !== undefined) {
     const page: StorePage = await client.list(pattern, { ...options, after, limit: pageFuturesMax });
-    found.push(...page.futures);
+    yield page.futures;
     after = page.next;
   }
-  return found;
-};
+}
 
 /** All futures of the pattern. Empty if they may not be listed. */
 export const listAll: typeof listAllOrThrow = async (client, pattern, options) =>

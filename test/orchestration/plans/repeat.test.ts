@@ -32,9 +32,7 @@ const repeated = ({ run = {}, runRevision = 1, resultBy = orchestratorName, end,
       },
       run: future('run', { revision: runRevision, producer: 'operators:ann' }),
       result: future('result', { revision: 5, producer: resultBy }),
-      orders: new Map(
-        orderBy === undefined ? [] : [[order, { order: future(order, { producer: orderBy }) }]],
-      ),
+      orders: new Map(orderBy === undefined ? [] : [[order, future(order, { producer: orderBy })]]),
     },
     'web1',
   );

@@ -3,6 +3,7 @@
  * subscribes to the runs of each allowed plan, and to the orders of each run, because no pattern matches the orders of one plan.
  */
 import type { Future } from '../../../client/index.ts';
+import { resultStateOf } from '../../../orchestration/plans/engine/index.ts';
 import { ordersOfRunPattern, planRunKey } from '../../../protocol/keys/index.ts';
 import type { PlanRunFact } from './facts.ts';
 import { FollowedKeys, type FollowedKeysOptions } from './followed-keys.ts';
@@ -43,7 +44,7 @@ const hasRunRecord = ({ records }: PlanRunFact): boolean => records.run !== unde
 /** Whether the run and all of its orders have their results. */
 const isFullySettled = ({ records }: PlanRunFact): boolean =>
   (records.result?.state ?? 'pending') !== 'pending' &&
-  [...records.orders.values()].every(({ result }) => (result?.state ?? 'pending') !== 'pending');
+  records.orders.values().every((order) => resultStateOf(order).result !== undefined);
 
 /** The id of a published plan's run ends in `@PLAN`. A permission for one plan does not cover the orders of other runs. */
 const isOfPublishedPlan = (runId: string): boolean => runId.includes('@');

@@ -2,7 +2,6 @@
 import { anySignal } from '../../../lib/signals/index.ts';
 import {
   nodeOfKey,
-  orderResultKey,
   ordersOfRunPattern,
   planResultKey,
   planRunKey,
@@ -14,11 +13,11 @@ import type { SubscriptionEvent } from '../context.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { readWaitingRecord } from '../../../protocol/waiting/index.ts';
-import { planView, RunRecords, type RunFacts } from '../../plans/engine/index.ts';
+import { planView, resultStateOf, RunRecords, type RunFacts } from '../../plans/engine/index.ts';
 import type { PlanView } from '../../plans/model/index.ts';
 import { placeText, TurnQueues } from '../../waits/index.ts';
 import type { StoreClient } from '../context.ts';
-import { listAll } from '../reads.ts';
+import { ifAllowed, listedPages } from '../reads.ts';
 
 export interface RunAddress {
   readonly plan: string;
@@ -52,7 +51,7 @@ class Futures {
   }
 }
 
-/** Parses each future once, since a run can have thousands of steps, and its status is derived after every change. */
+/** Parses each future once, since a run can have thousands of steps. The many futures of orders are only in `records`, and not in `byKey`. */
 class RunFutures extends Futures {
   records = new RunRecords();
 
@@ -62,9 +61,10 @@ class RunFutures extends Futures {
   }
 
   override set(key: string, future: Future | undefined): void {
-    super.set(key, future);
     const part = parsePlanOrOrderKey(key);
-    if (part !== undefined) this.records.set(part, future);
+    if (part === undefined) return;
+    if (!('order' in part)) super.set(key, future);
+    this.records.set(part, future);
   }
 }
 
@@ -101,11 +101,16 @@ export class FollowedRun {
     this.address = address;
   }
 
-  /** The run's parsed records. Undefined if the run is not in the store, or this version can't read it. */
-  get facts(): RunFacts | undefined {
+  /** The run's parsed records, whose `orders` change with the run. Undefined if the run is not in the store, or this version can't read it. */
+  get liveFacts(): RunFacts | undefined {
     const { facts } = this.#futures.records;
-    // The copy keeps later changes from the caller.
-    return facts && { ...facts, orders: new Map(facts.orders), turns: this.#turns };
+    return facts && { ...facts, turns: this.#turns };
+  }
+
+  /** A copy of `liveFacts`, which keeps later changes from the caller. */
+  get facts(): RunFacts | undefined {
+    const facts = this.liveFacts;
+    return facts && { ...facts, orders: new Map(facts.orders) };
   }
 
   /** Cluster time, once the run has ended. */
@@ -117,7 +122,7 @@ export class FollowedRun {
 
   /** The status of the run's steps. Undefined until the current state is loaded, and if the run was deleted. */
   get view(): PlanView | undefined {
-    const facts = this.#isCaughtUp ? this.facts : undefined;
+    const facts = this.#isCaughtUp ? this.liveFacts : undefined;
     return facts === undefined ? undefined : planView(facts, this.#clusterTime());
   }
 
@@ -129,11 +134,9 @@ export class FollowedRun {
   /** The orders in progress. `sinceMs` is cluster time. */
   get runningOrders(): readonly { readonly order: string; readonly sinceMs: number }[] {
     const orders: { order: string; sinceMs: number }[] = [];
-    for (const { key, state, changedAtMs } of this.#futures.byKey.values()) {
-      // A relay claims an order by declaring its result, which stays pending until the order finishes.
-      if (state !== 'pending') continue;
-      const parsedKey = parsePlanOrOrderKey(key);
-      if (parsedKey?.kind === 'order_result') orders.push({ order: parsedKey.order, sinceMs: changedAtMs });
+    for (const [order, stored] of this.#futures.records.orders) {
+      const { begunAtMs } = resultStateOf(stored);
+      if (begunAtMs !== undefined) orders.push({ order, sinceMs: begunAtMs });
     }
     return orders;
   }
@@ -141,9 +144,8 @@ export class FollowedRun {
   /** `order` is the order's key. Until the run's state is loaded, every order is assumed to be running. */
   isOrderRunning(order: string): boolean {
     if (!this.#isCaughtUp) return true;
-    if (!this.isRunning || !this.#futures.byKey.has(order)) return false;
-    const result = this.#futures.byKey.get(orderResultKey(order));
-    return result === undefined || result.state === 'pending';
+    const stored = this.#futures.records.orders.get(order);
+    return this.isRunning && stored?.revision !== undefined && resultStateOf(stored).result === undefined;
   }
 
   /** What blocked Puppet runs wait for, by node. */
@@ -158,20 +160,17 @@ export class FollowedRun {
 
   /** Reads the present state once. */
   async load(timeoutMs: number): Promise<void> {
-    const read = async (futures: Futures, pattern: string): Promise<void> => {
-      for (const future of await listAll(this.#client, pattern, { timeoutMs, values: true }))
-        futures.set(future.key, future);
+    // Page by page, because the futures of all orders would be much larger than their records.
+    const read = async (futures: Pick<Futures, 'set'>, pattern: string): Promise<void> => {
+      for await (const page of listedPages(this.#client, pattern, { timeoutMs, values: true }))
+        for (const future of page) futures.set(future.key, future);
     };
     await Promise.all([
-      ...patternsOfRun(this.address).map((pattern) => read(this.#futures, pattern)),
-      read(this.#waitingRecords, waitingRecordsPattern),
+      ...patternsOfRun(this.address).map((pattern) => ifAllowed(read(this.#futures, pattern))),
+      ifAllowed(read(this.#waitingRecords, waitingRecordsPattern)),
     ]);
-    const takesTurns = this.facts?.run.plan.steps.some(({ turn }) => turn !== undefined) === true;
-    if (takesTurns) {
-      for (const pattern of turnPatterns())
-        for (const future of await listAll(this.#client, pattern, { timeoutMs, values: true }))
-          this.#turns.set(future.key, future);
-    }
+    const takesTurns = this.#futures.records.plan?.steps.some(({ turn }) => turn !== undefined) === true;
+    if (takesTurns) for (const pattern of turnPatterns()) await ifAllowed(read(this.#turns, pattern));
     this.#isCaughtUp = true;
   }
 

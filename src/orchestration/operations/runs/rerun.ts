@@ -35,12 +35,12 @@ const ordersOf = async (
   client: StoreClient,
   nodes: readonly string[],
   timeoutMs: number,
-): Promise<ReadonlyMap<string, { readonly order: Future }>> => {
+): Promise<ReadonlyMap<string, Future>> => {
   const nodePatterns = nodes.length > separateRequestsMax ? ['*'] : nodes;
   const lists = await Promise.all(
     nodePatterns.map((node) => listAll(client, orderKey(node, '*', '*'), { timeoutMs })),
   );
-  return new Map(lists.flat().map((order) => [order.key, { order }]));
+  return new Map(lists.flat().map((order) => [order.key, order]));
 };
 
 /** Each node's last step in a finished run, grouped by step. Nodes without one are omitted. */

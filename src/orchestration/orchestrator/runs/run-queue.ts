@@ -192,9 +192,7 @@ const isNewlyApproved = ({ records }: QueuedRun, facts: RunFacts): boolean => {
     return part !== undefined && 'step' in part && steps.has(part.step) ? revision : [];
   });
   const approvedAt = Math.max(0, ...revisions);
-  return (
-    approvedAt > 0 && [...records.orders.values()].every(({ order }) => (order?.revision ?? 0) < approvedAt)
-  );
+  return approvedAt > 0 && [...records.orders.values()].every(({ revision = 0 }) => revision < approvedAt);
 };
 
 const halfWayObstacle = (halfWay: readonly LeftHalfWay[]): Obstacle => ({

@@ -174,8 +174,7 @@ export class RunWriter {
   #isResultOfOwnOrder(key: string): boolean {
     const parsedKey = parsePlanOrOrderKey(key);
     if (parsedKey?.kind !== 'order_result') return false;
-    const orderFuture = this.#records.orders.get(parsedKey.order)?.order;
-    return orderFuture?.producer === orchestratorName;
+    return this.#records.orders.get(parsedKey.order)?.producer === orchestratorName;
   }
 
   /** Returns the delay of the next decision. The cleanup is sent whole, because a new decision would only repeat the refused write. */

@@ -22,11 +22,16 @@ import {
   writePlanResult,
 } from '../../plans/records/index.ts';
 import { orderResultKey, resultKeyOfRun } from '../../../protocol/keys/index.ts';
-import type { Decision, NewOrder, RunFacts, RunRecords } from '../../plans/engine/index.ts';
+import {
+  resultStateOf,
+  type Decision,
+  type NewOrder,
+  type RunFacts,
+  type RunRecords,
+} from '../../plans/engine/index.ts';
 import type { Order, Plan, PlanResult } from '../../plans/model/index.ts';
 import { inBatches } from '../runtime/batches.ts';
 import { actorOf, type Actor } from '../runtime/rights.ts';
-import { isSettled } from './run-index.ts';
 import { turnMoveOperations, turnStartOperations } from './turn-writes.ts';
 
 export interface RunWrite {
@@ -155,7 +160,7 @@ export const failDuplicateRun = (duplicate: Future): RunWrite => {
 export const cancelOpenOrders = (orders: RunRecords['orders'], cause: string): readonly RunWrite[] => {
   const cancelled = writeOrderResult({ outcome: 'cancelled', cause, runs: [] });
   const operations: Operation[] = [];
-  for (const [key, { result }] of orders)
-    if (!isSettled(result)) operations.push(resolve(orderResultKey(key), cancelled));
+  for (const [key, order] of orders)
+    if (resultStateOf(order).result === undefined) operations.push(resolve(orderResultKey(key), cancelled));
   return batched('order_results', operations);
 };

@@ -33,7 +33,7 @@ export {
   wasNeverBegun,
   type OrderState,
 } from './order-state.ts';
-export { hasUsableName, preparedRun } from './prepared-run.ts';
+export { forgetPreparedRun, hasUsableName, preparedRun } from './prepared-run.ts';
 export {
   askingPlace,
   awaitedRunIn,
@@ -85,8 +85,9 @@ export {
   type StepEnd,
   type Vote,
 } from './rules.ts';
+export { resultStateOf } from './order-records.ts';
 export { readRunFacts, RunRecords } from './run-records.ts';
-export { runStateAt, runStateOf } from './run-state.ts';
+export { runStateAt, runStateOf, timeoutAtMs } from './run-state.ts';
 export type { RunState } from './step-state.ts';
 export { isAskedBy, personOf, tallyText, withNextAnswer, type EligibilityContext } from './tally.ts';
 export { attemptOrderKey } from './target-state.ts';

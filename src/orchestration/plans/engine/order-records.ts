@@ -5,56 +5,104 @@ import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
 import type { Order, Outcome } from '../model/index.ts';
 import { readOrder } from '../records/index.ts';
 import type { OrderFacts } from './facts.ts';
-import { orderStateOf } from './order-state.ts';
+import { orderStateOf, withCauseOfLoss, type OrderState } from './order-state.ts';
 import * as words from './words.ts';
 
-export interface OrderFutures {
-  readonly order?: Future | undefined;
-  readonly result?: Future | undefined;
+/** Who wrote the order's own future, and when. Both are undefined if it was deleted. */
+interface OrderWrite {
+  readonly producer: string | undefined;
+  readonly revision: number | undefined;
 }
 
-/** Parses each future as it arrives, so that taking over a large run does not block the server in one long step. */
+export type StoredOrder = OrderFacts &
+  OrderWrite & {
+    /** The state that the result's future has, if the facts ignore it because the order was deleted or is unreadable. */
+    readonly ignoredState?: OrderState;
+  };
+
+/** What the order's result future says, even if the order was deleted or is unreadable. */
+export const resultStateOf = (stored: StoredOrder): OrderState => stored.ignoredState ?? stored;
+
+/**
+ * Parses each future as it arrives, so that taking over a large run does not block the server in one long step. It keeps no future,
+ * because those would triple the memory of a run.
+ */
 export class OrderRecords {
-  /** Both maps are keyed by the order's key. */
-  readonly futures = new Map<string, OrderFutures>();
-  readonly facts = new Map<string, OrderFacts>();
+  /** An entry is replaced whenever one of its futures changes, and never modified. */
+  readonly byKey = new Map<string, StoredOrder>();
   #lastParsed: { readonly value: Uint8Array; readonly read: RecordReadResult<Order> } | undefined;
 
-  /** Records the future of an order or of its result. `future` is undefined if it was deleted. */
-  set(key: string, name: keyof OrderFutures, future: Future | undefined): void {
-    const futures = { ...this.futures.get(key), [name]: future };
-    if (futures.order === undefined && futures.result === undefined) {
-      this.futures.delete(key);
-      this.facts.delete(key);
-    } else {
-      this.futures.set(key, futures);
-      this.facts.set(key, this.#factsOf(futures));
-    }
+  /** `future` is undefined if it was deleted. */
+  setOrder(key: string, future: Future | undefined): void {
+    const before = this.byKey.get(key);
+    const state = before === undefined ? orderStateOf(undefined) : (before.ignoredState ?? stateIn(before));
+    if (future === undefined) return this.#setWithoutOrder(key, state);
+    const { producer, revision, changedAtMs: orderedAtMs, value = noBytes } = future;
+    const read = this.#readOrder(value);
+    const write = { producer, revision, orderedAtMs };
+    this.byKey.set(
+      key,
+      read.ok
+        ? withOrder(write, read.value, state)
+        : endedWithoutOrder(write, state, 'failed', words.unreadable('order', read.problem)),
+    );
   }
 
-  #factsOf({ order, result }: OrderFutures): OrderFacts {
-    const orderedAtMs = order?.changedAtMs ?? result?.changedAtMs ?? 0;
-    // Without its order, any result that the node wrote is ignored.
-    if (order === undefined) return endedWithoutOrder(orderedAtMs, 'cancelled', words.orderDeleted);
-    const read = this.#readOrder(order.value ?? noBytes);
-    if (!read.ok) return endedWithoutOrder(orderedAtMs, 'failed', words.unreadable('order', read.problem));
-    return { order: read.value, orderedAtMs, ...orderStateOf(result, read.value) };
+  /** `key` is that of the order. `future` is undefined if the result was deleted. */
+  setResult(key: string, future: Future | undefined): void {
+    const before = this.byKey.get(key);
+    const state = orderStateOf(future);
+    if (before?.revision === undefined) this.#setWithoutOrder(key, state);
+    else if (before.order === undefined) this.byKey.set(key, { ...before, ignoredState: state });
+    else this.byKey.set(key, withOrder(before, before.order, state));
+  }
+
+  /** Without its order, any result that the node wrote is ignored. */
+  #setWithoutOrder(key: string, state: OrderState): void {
+    if (state.kind === 'offered') {
+      this.byKey.delete(key);
+      return;
+    }
+    const orderedAtMs = state.result === undefined ? state.begunAtMs : state.endedAtMs;
+    const write = { producer: undefined, revision: undefined, orderedAtMs };
+    this.byKey.set(key, endedWithoutOrder(write, state, 'cancelled', words.orderDeleted));
   }
 
   /** Caches the last parsed order, because all targets of a step get identical ones. */
   #readOrder(value: Uint8Array): RecordReadResult<Order> {
-    if (this.#lastParsed === undefined || !bytesEqual(this.#lastParsed.value, value))
+    if (this.#lastParsed === undefined || Buffer.compare(this.#lastParsed.value, value) !== 0)
       this.#lastParsed = { value, read: readOrder(value) };
     return this.#lastParsed.read;
   }
 }
 
-const bytesEqual = (one: Uint8Array, other: Uint8Array): boolean =>
-  one.length === other.length && one.every((byte, index) => byte === other[index]);
+type TimedWrite = OrderWrite & Pick<OrderFacts, 'orderedAtMs'>;
 
-const endedWithoutOrder = (orderedAtMs: number, outcome: Outcome, cause: string): OrderFacts => ({
+const stateIn = ({
+  order: _o,
+  orderedAtMs: _a,
+  producer: _p,
+  revision: _r,
+  ...state
+}: StoredOrder): OrderState => withCauseOfLoss(state, undefined);
+
+const withOrder = (
+  { producer, revision, orderedAtMs }: TimedWrite,
+  order: Order,
+  state: OrderState,
+): StoredOrder => ({ order, orderedAtMs, producer, revision, ...withCauseOfLoss(state, order) });
+
+const endedWithoutOrder = (
+  { producer, revision, orderedAtMs }: TimedWrite,
+  ignoredState: OrderState,
+  outcome: Outcome,
+  cause: string,
+): StoredOrder => ({
   kind: 'ended',
   orderedAtMs,
   endedAtMs: orderedAtMs,
   result: { outcome, cause, runs: [] },
+  producer,
+  revision,
+  ignoredState,
 });

@@ -94,15 +94,22 @@ const resultIn = ({ state, value = noBytes, rejection }: Future): OrderResult =>
   return resultWith('failed', rejection?.message ?? words.resultExpired);
 };
 
-/** `result` is the order's result future, if there is one. `order` only makes the cause of a loss more precise. */
-export const orderStateOf = (result: Future | undefined, order?: Order): OrderState => {
+/** `result` is the order's result future, if there is one. */
+export const orderStateOf = (result: Future | undefined): OrderState => {
   if (result === undefined) return { kind: 'offered' };
   const { state, changedAtMs, deadlineAtMs, producer } = result;
   // The start is marked with a deadline that never comes, because policies allow no other change to a pending result.
   if (state === 'pending')
     return { kind: deadlineAtMs === undefined ? 'claimed' : 'started', begunAtMs: changedAtMs };
   if (!isResultOfLostNode(result)) return finishedOrderState(resultIn(result), changedAtMs, producer);
+  const lost = resultWith('lost', words.nodeLost);
+  return { kind: 'lost', mayStillRun: true, result: lost, endedAtMs: changedAtMs };
+};
+
+/** The order makes the cause of a loss more precise. Any other state is returned as it is. */
+export const withCauseOfLoss = (state: OrderState, order: Order | undefined): OrderState => {
+  if (state.kind !== 'lost' || !state.mayStillRun) return state;
   const cause =
     order !== undefined && interruptsRelay(order) ? words.relayDidNotReturn(order) : words.nodeLost;
-  return { kind: 'lost', mayStillRun: true, result: resultWith('lost', cause), endedAtMs: changedAtMs };
+  return { ...state, result: resultWith('lost', cause) };
 };

@@ -94,6 +94,9 @@ export const preparedRun = (run: PlanRun, id: string): PreparedRun => {
   return result;
 };
 
+/** Frees what the engine has cached for the run, which is several times the size of its plan. It is computed again if needed. */
+export const forgetPreparedRun = (run: PlanRun): void => void cache.delete(run);
+
 /** Any client may write a run. So this checks all that the engine relies on, not only what `compilePlan` can get wrong. */
 const planProblem = ({ name, steps }: Plan, id: string): string | undefined => {
   if (steps.length === 0) return 'the plan has no steps';
@@ -197,6 +200,12 @@ const restoredNeeds = (
   return needsByStep;
 };
 
+const noNodes: ReadonlySet<string> = new Set();
+
+/** The thousands of steps of a loop share the empty set. */
+const setOf = (nodes: readonly string[] | undefined): ReadonlySet<string> =>
+  nodes === undefined ? noNodes : new Set(nodes);
+
 const stepsOf = (run: PlanRun, id: string): PreparedRun => {
   const skipped = new Set(run.skip);
   const done = new Map(Object.entries(run.resumes?.done ?? {}));
@@ -205,16 +214,20 @@ const stepsOf = (run: PlanRun, id: string): PreparedRun => {
   const advice = adviceOnRepeatedSteps(run);
   const recompared = recomparedBefore(run);
   const withheld = withheldSteps(run);
+  // In a stored run, steps with the same targets share one list (`records/shared-lists.ts`), and therefore one index.
+  const indexes = new Map<Step['targets'], PreparedStep['indexByNode']>();
+  const indexOf = ({ targets }: Step): PreparedStep['indexByNode'] =>
+    indexes.getOrInsertComputed(targets, () => new Map(targets.map((node, index) => [node, index])));
   const prepare = (steps: readonly Step[]): readonly PreparedStep[] => {
     const restored = restoredNeeds(steps, done, (step) => recompared.has(step));
     return steps.map((step) => ({
       step,
       needs: [...needsOf(step), ...(restored.get(step.name) ?? [])],
-      indexByNode: new Map(step.targets.map((node, index) => [node, index])),
+      indexByNode: indexOf(step),
       firstOrders: isLoop(step) ? [] : step.targets.map((node) => orderKey(node, id, firstOrderOf(step))),
-      done: new Set(done.get(step.name)),
+      done: setOf(done.get(step.name)),
       hasChanged: changed.has(step.name),
-      passedBeforeResume: new Set(due.get(step.name)),
+      passedBeforeResume: setOf(due.get(step.name)),
       isSkipped: skipped.has(step.name),
       isDryRun: run.noop || step.noop,
       withheldBy: withheld.get(step.name),

@@ -22,7 +22,7 @@ export interface EndedRun {
   readonly run: Future;
   readonly result: Future | undefined;
   /** By order key. Orders are deleted some time after the run finishes. */
-  readonly orders: ReadonlyMap<string, { readonly order?: Future | undefined }>;
+  readonly orders: ReadonlyMap<string, { readonly producer: string | undefined }>;
 }
 
 /** Whether the run has finished, and its record has not been overwritten since. */
@@ -43,7 +43,7 @@ const hasWorkedOn = (node: string, step: StepResult, { facts, orders }: EndedRun
   if (outcome === 'cancelled') {
     // A run that was refused also lists its nodes as cancelled, so look for an actual order.
     const firstAttempt = orders.get(orderKey(node, facts.id, `${name}.1`));
-    return firstAttempt?.order?.producer === orchestratorName;
+    return firstAttempt?.producer === orchestratorName;
   }
   return outcome !== 'skipped';
 };

@@ -32,7 +32,7 @@ import {
 } from '../model/index.ts';
 import { approvalBy } from './tally.ts';
 import type { Approval, QueuePlace, RunFacts } from './facts.ts';
-import { OrderRecords, type OrderFutures } from './order-records.ts';
+import { OrderRecords, type StoredOrder } from './order-records.ts';
 import { unlimitedAmong } from './queue.ts';
 import { placeStepOf, readPlace } from './queue-place.ts';
 import { readRerunWait, type RerunWait } from './rerun-wait-record.ts';
@@ -88,7 +88,8 @@ export class RunRecords {
   /** Records a change. `part` is the parsed key, which says what part of the run has changed. `future` is undefined if it was deleted. */
   set(part: ParsedPlanOrOrderKey, future: Future | undefined): void {
     if ('order' in part) {
-      this.#orders.set(part.order, part.kind === 'order' ? 'order' : 'result', future);
+      if (part.kind === 'order') this.#orders.setOrder(part.order, future);
+      else this.#orders.setResult(part.order, future);
       return;
     }
     this.#setPlanFuture(part, future);
@@ -138,9 +139,9 @@ export class RunRecords {
     });
   }
 
-  /** The keys of all orders, with their own futures and those of their results. */
-  get orders(): ReadonlyMap<string, OrderFutures> {
-    return this.#orders.futures;
+  /** By key. Includes the orders of which only the result is left. */
+  get orders(): ReadonlyMap<string, StoredOrder> {
+    return this.#orders.byKey;
   }
 
   /** Later runs of other plans with the same id. */
@@ -176,7 +177,7 @@ export class RunRecords {
       ...identity,
       startedAtMs: run.changedAtMs,
       ...this.#parsedResult,
-      orders: this.#orders.facts,
+      orders: this.#orders.byKey,
       ...this.#approvalFacts(run, identity.run),
       ...this.#rerunWaitFacts(run, identity.run),
       ...this.#queueFacts(identity.run),

@@ -39,6 +39,7 @@ import { tableLengthMax } from './outcome-table.ts';
 import { runPublication } from './publications.ts';
 import { stepsBytesMax } from './results.ts';
 import { fromStoredResumes, toStoredResumes } from './resumes.ts';
+import { listSharer } from './shared-lists.ts';
 import { signedStep } from './signed-plans.ts';
 import { work } from './work.ts';
 
@@ -176,8 +177,19 @@ const toStoredRun = (run: PlanRun): PlanRun => {
   return run.resumes ? { ...run, plan, resumes: toStoredResumes(run.resumes) } : { ...run, plan };
 };
 
+const withSharedLists = (plan: Plan): Plan => {
+  const share = listSharer();
+  const steps = plan.steps.map((one) => ({
+    ...one,
+    targets: share(one.targets),
+    require: share(one.require),
+    after: share(one.after),
+  }));
+  return { ...plan, steps };
+};
+
 const fromStoredRun = (run: PlanRun): PlanRun => {
-  const plan = fromStoredPlan(run.plan);
+  const plan = withSharedLists(fromStoredPlan(run.plan));
   return run.resumes ? { ...run, plan, resumes: fromStoredResumes(run.resumes) } : { ...run, plan };
 };
 

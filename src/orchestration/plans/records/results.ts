@@ -31,6 +31,7 @@ import {
 import { compressed, decompressed, uncompressedBytesMax } from './compression.ts';
 import { markedIfCut } from './cut-results.ts';
 import { fromOutcomeTable, toOutcomeTable, type OutcomeTable } from './outcome-table.ts';
+import { listSharer } from './shared-lists.ts';
 import { upgradePlanResult } from './upgrade-results.ts';
 
 const nameList = list(segment);
@@ -114,7 +115,14 @@ export const readPlanResult = (value: Uint8Array): RecordReadResult<PlanResult> 
 /** The result in the form that the engine knows, whichever format it is stored in. */
 export const readResultOfRun = (run: PlanRun, value: Uint8Array): RecordReadResult<PlanResult> => {
   const stored = readPlanResult(value);
-  return stored.ok ? { ok: true, value: upgradePlanResult(run, stored.value) } : stored;
+  if (!stored.ok) return stored;
+  const share = listSharer(run.plan.steps.map(({ targets }) => targets));
+  const steps = stored.value.steps.map((step) => ({
+    ...step,
+    done: share(step.done),
+    ...(step.unchanged && { unchanged: share(step.unchanged) }),
+  }));
+  return { ok: true, value: upgradePlanResult(run, { ...stored.value, steps }) };
 };
 
 interface StoredSteps {

@@ -1,5 +1,7 @@
 /** The facts of a run, as they are read from its futures. */
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
+import { collectGarbage } from '../../../../src/lib/garbage/index.ts';
 import {
   approvalKey,
   orderKey,
@@ -10,7 +12,9 @@ import {
 } from '../../../../src/protocol/keys/index.ts';
 import {
   planView,
+  preparedRun,
   readRunFacts,
+  resultStateOf,
   RunRecords,
   type OrderFacts,
 } from '../../../../src/orchestration/plans/engine/index.ts';
@@ -70,7 +74,13 @@ describe('the facts of a run', () => {
     expect(facts).toMatchObject({ plan: 'release', id: 'r1', startedAtMs: 1000, run: { plan } });
     expect(facts?.result).toBeUndefined();
     expect(facts?.approvals.get('sure')).toEqual({ refused: 'not today' });
-    expect(facts?.orders.get(orderAt('web1'))).toEqual({ kind: 'offered', order, orderedAtMs: 1000 });
+    expect(facts?.orders.get(orderAt('web1'))).toEqual({
+      kind: 'offered',
+      order,
+      orderedAtMs: 1000,
+      producer: 'people:ann',
+      revision: 1,
+    });
   });
 
   test('are missing if the run is absent or unreadable', () => {
@@ -163,6 +173,96 @@ describe('the facts of a run', () => {
     if (part !== undefined) records.set(part, undefined);
     expect(records.facts?.orders.get(orderAt('web1'))?.result?.outcome).toBe('cancelled');
   });
+});
+
+const setIn = (records: RunRecords, key: string, future: Future | undefined): void => {
+  const part = parsePlanOrOrderKey(key);
+  if (part !== undefined) records.set(part, future);
+};
+
+describe('the record of an order', () => {
+  const [key, resultKey] = [orderAt('web1'), orderResultKey(orderAt('web1'))];
+  const restart = writeOrder({ ...order, work: { kind: 'restart' } });
+  const orders = [
+    undefined,
+    theOrder,
+    futureOf(key, restart, { revision: 2, producer: orchestratorName, changedAtMs: 2000 }),
+    futureOf(key, '{}', { revision: 3, changedAtMs: 3000 }),
+  ];
+  const results = [
+    undefined,
+    futureOf(resultKey, undefined, { changedAtMs: 4000 }),
+    futureOf(resultKey, writeOrderResult({ outcome: 'changed', runs: [] }), { changedAtMs: 5000 }),
+    rejected(resultKey, 'PRODUCER_LOST', 'gone'),
+  ];
+  const changes = [
+    ...orders.map((future) => [key, future] as const),
+    ...results.map((future) => [resultKey, future] as const),
+  ];
+  const after = (history: typeof changes): RunRecords['orders'] => {
+    const records = new RunRecords();
+    for (const change of history) setIn(records, ...change);
+    return records.orders;
+  };
+
+  test('depends only on its two latest futures, whatever came before them', () => {
+    let histories: (typeof changes)[] = [[]];
+    for (let length = 1; length <= 4; length += 1)
+      histories = histories.flatMap((history) => changes.map((change) => [...history, change]));
+    for (const history of histories) {
+      const [latestOrder, latestResult] = [new Map(history).get(key), new Map(history).get(resultKey)];
+      const orders = after(history);
+      expect(orders).toEqual(
+        after([
+          [key, latestOrder],
+          [resultKey, latestResult],
+        ]),
+      );
+      const stored = orders.get(key);
+      expect(stored !== undefined).toBe((latestOrder ?? latestResult) !== undefined);
+      if (stored === undefined) continue;
+      expect([stored.producer, stored.revision]).toEqual([latestOrder?.producer, latestOrder?.revision]);
+      expect(stored.orderedAtMs).toBe((latestOrder ?? latestResult)?.changedAtMs);
+      expect(resultStateOf(stored).result === undefined).toBe(
+        (latestResult?.state ?? 'pending') === 'pending',
+      );
+    }
+  });
+
+  test('keeps neither future in memory', async () => {
+    const records = new RunRecords();
+    const references = [theOrder, futureOf(resultKey, '{"outcome":"changed","runs":[]}')].map((original) => {
+      const future = { ...original };
+      setIn(records, future.key, future);
+      return new WeakRef(future);
+    });
+    await setImmediate();
+    collectGarbage();
+    expect(references.map((reference) => reference.deref())).toEqual([undefined, undefined]);
+    expect(records.orders.get(key)?.result?.outcome).toBe('changed');
+  });
+});
+
+test('the steps of a run and its result share equal lists of nodes, and only those', () => {
+  const targets = ['web1', 'web2'];
+  const steps = [
+    stepOf('a', { targets }),
+    stepOf('b', { targets }),
+    stepOf('c', { targets: targets.toReversed() }),
+  ];
+  const done = { name: 'a', outcome: 'unchanged', done: targets, unchanged: targets, leftOut: {} } as const;
+  const facts = readRunFacts(
+    mapOf(
+      futureOf(run, writePlanRun(runOf(planOf(...steps)))),
+      futureOf(planResultKey('release', 'r1'), writePlanResult({ outcome: 'ok', steps: [done] })),
+    ),
+  );
+  const [a, b, c] = facts === undefined ? [] : preparedRun(facts.run, 'r1').steps;
+  expect([a?.step.targets, c?.step.targets]).toEqual([targets, ['web2', 'web1']]);
+  const result = facts?.result?.steps[0];
+  for (const names of [b?.step.targets, result?.done, result?.unchanged]) expect(names).toBe(a?.step.targets);
+  expect(b?.indexByNode).toBe(a?.indexByNode);
+  expect(c?.indexByNode.get('web1')).toBe(1);
 });
 
 test('keys are classified by their role in a run', () => {
