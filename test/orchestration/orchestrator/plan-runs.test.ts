@@ -95,7 +95,8 @@ describe('the orchestrator', () => {
     expect([...seen].filter(([, run]) => run.deref() !== undefined).map(([id]) => id)).toEqual(['r2']);
     const { records } = seen.get('r2')?.deref() ?? {};
     expect(records?.facts?.orders.get(key)?.result).toEqual({ outcome: 'changed', runs: [], exitCode: 0 });
-    expect(records?.orders.get(key)?.result?.value?.length).toBeLessThan(100);
+    // There is no second record, which could have the output.
+    expect(records?.orders).toBe(records?.facts?.orders);
   });
 
   test('of a new leader loads no finished run, unless it has open orders', async () => {

@@ -79,8 +79,10 @@ export const iterationState = (
     hasBegun: found.some((order) => order.kind !== 'offered' && !wasNeverBegun(order)),
     hasFailed: steps.some(isCertainToFail),
   };
-  if (state.target.outcome !== undefined)
+  if (state.target.outcome !== undefined) {
     finishedIterations.set(iteration, { state, orders: [...orders], otherFacts });
+    idleIterations.delete(iteration);
+  }
   return state;
 };
 
@@ -138,11 +140,15 @@ const idleIterations = new WeakMap<
   { readonly why: string; readonly steps: readonly StepState[] }
 >();
 
+/** The queued nodes share one state, which is therefore serialised once, and not for each of them. */
+const stateTexts = new WeakMap<TargetState, string>();
+const jsonOf = (data: object): string => JSON.stringify(data);
+
 /** The steps of a node that is outside the loop. They share the node's `state`, unless they are not part of the run. */
 export const idleSteps = (iteration: PreparedIteration, why: WhyIdle): readonly StepState[] => {
   const cached = idleIterations.get(iteration);
-  const whyText = JSON.stringify(why);
-  if (cached?.why === whyText) return cached.steps;
+  const whyText = 'state' in why ? stateTexts.getOrInsertComputed(why.state, jsonOf) : jsonOf(why);
+  if (cached !== undefined && cached.why === whyText) return cached.steps;
   const steps = newIdleSteps(iteration, why);
   idleIterations.set(iteration, { why: whyText, steps });
   return steps;

@@ -86,9 +86,11 @@ const resultIn = ({ state, value = noBytes, rejection }: Future): OrderResult =>
   if (state === 'resolved') {
     const read = readOrderResult(value);
     if (!read.ok) return resultWith('failed', words.unreadable('result', read.problem));
+    const { cause, runs } = read.value;
+    // The parsed list has room for 16 more ids, in each of a run's thousands of results.
+    const result = runs.length === 0 ? read.value : { ...read.value, runs: runs.slice() };
     // A task's error and Puppet's messages can have colours.
-    const { cause } = read.value;
-    return cause === undefined ? read.value : { ...read.value, cause: withoutColours(cause) };
+    return cause === undefined ? result : { ...result, cause: withoutColours(cause) };
   }
   if (rejection?.code === rejectionCodes.deadlineExceeded) return resultWith('timed_out', rejection.message);
   return resultWith('failed', rejection?.message ?? words.resultExpired);

@@ -111,6 +111,8 @@ interface Target {
   readonly node: string;
 }
 
+export const noPuppetRuns: readonly string[] = [];
+
 /** Whether the target is running, or has been admitted and is about to start. */
 export const isActive = ({ outcome, attempt, next, turn, awaitsMembers }: TargetState): boolean =>
   outcome === undefined &&
@@ -220,17 +222,18 @@ const latestAttempt = (
   target: Target,
   phase: Phase,
   firstOrder: OrderFacts,
-  earlierRuns: readonly string[] = [],
+  earlierRuns: readonly string[] = noPuppetRuns,
 ): LatestAttempt => {
-  const runs = [...earlierRuns];
+  let runs = earlierRuns;
   let latestOrder = firstOrder;
   let attempt = 0;
   let isUntouched = true;
   for (let orderNumber = 1; ; orderNumber += 1) {
     if (!wasWithdrawn(latestOrder)) attempt += 1;
     if (mayBegin(latestOrder)) isUntouched = false;
-    // Not `push(...)`: a node can report more runs than a call can have arguments.
-    for (const run of latestOrder.result?.runs ?? []) runs.push(run);
+    // Most targets have one order, whose list is not copied.
+    const ownRuns = latestOrder.result?.runs ?? noPuppetRuns;
+    runs = runs.length === 0 ? ownRuns : runs.concat(ownRuns);
     const needsAnotherOrder =
       wasWithdrawn(latestOrder) || (hasRetryableFailure(latestOrder) && attempt < phase.tries);
     if (!needsAnotherOrder) return { attempt, latestOrder, isUntouched, runs };

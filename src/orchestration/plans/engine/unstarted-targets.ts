@@ -9,11 +9,9 @@ import {
   withValues,
   type EarlierTargets,
 } from './step-values.ts';
-import type { TargetState } from './target-state.ts';
+import { noPuppetRuns, type TargetState } from './target-state.ts';
 import type { WithheldBy } from './unknown-results.ts';
 import * as words from './words.ts';
-
-const noPuppetRuns: readonly string[] = [];
 
 export const waitingState = (reason: string): TargetState => ({
   status: 'waiting',

@@ -1,4 +1,5 @@
 /** Builds the status of a run for display. */
+import assert from 'node:assert/strict';
 import {
   isLoop,
   isOk,
@@ -12,13 +13,20 @@ import {
 import { cancellationRecord } from './cancellation.ts';
 import type { Hold, RunFacts } from './facts.ts';
 import { stateWithHalfWayFirst } from './half-way-first.ts';
+import { preparedRun, type PreparedRun } from './prepared-run.ts';
 import { outcomeOfUnfinished, stepResult } from './result.ts';
 import type { StepState } from './step-state.ts';
 import type { TargetState } from './target-state.ts';
 import { changeNotStored, heldBy, outcomeNotStored } from './words.ts';
 
-/** The steps of a loop's finished and queued nodes keep their states, so their views need not be built again. */
-const liveViews = new WeakMap<StepState, StepView>();
+/** Parallel to the plan's steps. */
+interface LiveSteps {
+  readonly states: readonly StepState[];
+  readonly views: readonly StepView[];
+}
+
+/** The steps of a loop's finished and queued nodes keep their states, so the views from the last call need not be built again. */
+const lastLiveSteps = new WeakMap<PreparedRun, LiveSteps>();
 
 /**
  * While the run is in progress, the view shows the same state on which the engine decides; afterwards, the stored result. Without `nowMs`
@@ -56,28 +64,31 @@ const viewOfOwnWork = (facts: RunFacts, nowMs: number): PlanView => {
   const record = facts.result?.isProvisional === true ? cancellationRecord(facts, nowMs) : undefined;
   const result = record ?? facts.result;
   const { steps, problem = '' } = stateWithHalfWayFirst(facts, nowMs).state;
-  const states = new Map(steps.map((state) => [state.step.name, state]));
+  // If the plan cannot run at all, its steps have no states, and `problem` says why.
+  assert(steps.length === 0 || steps.length === run.plan.steps.length, 'a step of the plan has no state');
   if (result !== undefined) {
     const stored = new Map(result.steps.map((step) => [step.name, step]));
     return {
-      steps: run.plan.steps.map((step) =>
-        finishedStepView(step, result, stored.get(step.name), states.get(step.name)),
+      steps: run.plan.steps.map((step, index) =>
+        finishedStepView(step, result, stored.get(step.name), steps[index]),
       ),
       result,
     };
   }
-  return {
-    steps: run.plan.steps.map((step) => {
-      // If the plan cannot run at all, its steps have no states, and `problem` says why.
-      const state = states.get(step.name);
-      if (state === undefined)
-        return { ...identityOf(step), status: 'waiting', reason: problem, targets: [] };
-      const view = liveViews.get(state) ?? liveStepView(state);
-      if (step.iteration === undefined) return withAwaitedRun(view, facts.hold);
-      liveViews.set(state, view);
-      return view;
-    }),
-  };
+  const prepared = preparedRun(run, facts.id);
+  const last = lastLiveSteps.get(prepared);
+  const views = run.plan.steps.map((step, index): StepView => {
+    const state = steps[index];
+    if (state === undefined) return { ...identityOf(step), status: 'waiting', reason: problem, targets: [] };
+    const unchanged = state === last?.states[index] ? last.views[index] : undefined;
+    if (unchanged !== undefined) return unchanged;
+    return step.iteration === undefined
+      ? withAwaitedRun(liveStepView(state), facts.hold)
+      : liveStepView(state);
+  });
+  if (prepared.steps.length > prepared.outerSteps.length)
+    lastLiveSteps.set(prepared, { states: steps, views });
+  return { steps: views };
 };
 
 const identityOf = (step: Step): Pick<StepView, 'name' | 'isLoop' | 'iteration'> => {
@@ -109,26 +120,27 @@ const liveStepView = ({ step, targets, hasStarted, outcome, reason, asks }: Step
 /** What a target's orders show. `runs` has the ids of their Puppet runs. */
 type TargetProgress = Omit<TargetState, 'status'>;
 
+/** Assigns the optional fields, because spreading them takes ten times as long, and a view can have 100,000 targets. */
 const targetView = (
   node: string,
   { attempt, sinceMs, runs, last: lastResult, turn }: TargetProgress,
   status: TargetView['status'],
   reason: string | undefined,
-): TargetView => ({
-  node,
-  status,
-  ...(reason !== undefined && { reason }),
+): TargetView => {
+  const view: { -readonly [Field in keyof TargetView]?: TargetView[Field] } = { node, status };
+  if (reason !== undefined) view.reason = reason;
   // The target is queued behind other nodes for the step's turn, a permit that only a few nodes can hold at once.
-  ...(turn === 'held_up' && { isHeldUp: true }),
-  attempt,
-  ...(sinceMs !== undefined && { sinceMs }),
-  runs,
-  ...(lastResult?.output !== undefined && { output: lastResult.output }),
-  ...(lastResult?.exitCode !== undefined && { exitCode: lastResult.exitCode }),
-  ...(lastResult?.data !== undefined && { data: lastResult.data }),
-  ...(lastResult?.isResultOnNode === true && { isResultOnNode: true }),
-  ...(lastResult?.hasSensitive === true && { hasSensitive: true }),
-});
+  if (turn === 'held_up') view.isHeldUp = true;
+  view.attempt = attempt;
+  if (sinceMs !== undefined) view.sinceMs = sinceMs;
+  view.runs = runs;
+  if (lastResult?.output !== undefined) view.output = lastResult.output;
+  if (lastResult?.exitCode !== undefined) view.exitCode = lastResult.exitCode;
+  if (lastResult?.data !== undefined) view.data = lastResult.data;
+  if (lastResult?.isResultOnNode === true) view.isResultOnNode = true;
+  if (lastResult?.hasSensitive === true) view.hasSensitive = true;
+  return view as TargetView;
+};
 
 /** For a target in a cut result. Undefined if the step's outcome is certainly that of the target too. */
 export const whyUnknown = (

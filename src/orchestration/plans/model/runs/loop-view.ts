@@ -14,14 +14,12 @@ const hasEntered = ({ attempt, status }: TargetView): boolean =>
 
 /** Omits the steps of the nodes that their loop has not started. The loop's own step reports on those nodes. */
 export const withoutIdleIterations = (steps: readonly StepView[]): readonly StepView[] => {
-  const entered = new Set(
-    steps
-      .filter(({ isLoop }) => isLoop)
-      .flatMap(({ name: loop, targets }) =>
-        targets.filter(hasEntered).map(({ node }) => iterationId({ loop, node })),
-      ),
+  const entered = new Map<string, ReadonlySet<string>>();
+  for (const { name, isLoop, targets } of steps)
+    if (isLoop === true) entered.set(name, new Set(targets.filter(hasEntered).map(({ node }) => node)));
+  return steps.filter(
+    ({ iteration }) => iteration === undefined || entered.get(iteration.loop)?.has(iteration.node),
   );
-  return steps.filter(({ iteration }) => iteration === undefined || entered.has(iterationId(iteration)));
 };
 
 const hasFailed = ({ status }: StepView): boolean =>
@@ -57,11 +55,21 @@ const atItsStep = (target: TargetView, steps: readonly StepView[]): TargetView =
 
 /** The steps outside all loops. A loop's nodes each report on the step that they are at. */
 export const withLoopsFolded = (steps: readonly StepView[]): readonly StepView[] => {
-  const inner = Map.groupBy(steps, ({ iteration }) => iteration && iterationId(iteration));
-  return (inner.get(undefined) ?? []).map((step) => {
+  const outer = steps.filter(({ iteration }) => iteration === undefined);
+  // Of a loop's thousands of nodes, only a few are inside it.
+  const inside = new Set<string>();
+  for (const { isLoop, targets } of outer)
+    if (isLoop === true) for (const { node, step } of targets) if (step !== undefined) inside.add(node);
+  const inner = Map.groupBy(
+    steps.filter(({ iteration }) => iteration !== undefined && inside.has(iteration.node)),
+    ({ iteration }) => iteration && iterationId(iteration),
+  );
+  return outer.map((step) => {
     if (step.isLoop !== true) return step;
     const targets = step.targets.map((target) =>
-      atItsStep(target, inner.get(iterationId({ loop: step.name, node: target.node })) ?? []),
+      target.step === undefined
+        ? target
+        : atItsStep(target, inner.get(iterationId({ loop: step.name, node: target.node })) ?? []),
     );
     return { ...step, targets };
   });
