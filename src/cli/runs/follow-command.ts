@@ -142,7 +142,7 @@ export const followRun = async (
     extraJson: options.extraJson,
     showSensitive: options.showSensitive,
   });
-  const exit = exitCodeOf[followedRun.view?.result?.outcome ?? 'failed'];
+  const exit = exitCodeOf[followedRun.liveFacts?.result?.outcome ?? 'failed'];
   if (exit !== exitCodes.done) throw new EndedWith(exit);
 };
 

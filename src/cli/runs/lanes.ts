@@ -71,19 +71,20 @@ const prefersLaterStep = (earlier: TargetStatus, later: TargetStatus): boolean =
 
 /** One row for each node: its most urgent step. */
 export const nodeRowsOf = ({ steps }: PlanView): readonly NodeRow[] => {
-  const allRows = steps.flatMap(({ name, targets }) =>
-    targets.map((target) => ({ step: parseStepName(target.step ?? name).shared, target })),
-  );
   const shownByNode = new Map<string, TargetView>();
-  for (const { target } of allRows) {
-    const earlier = shownByNode.get(target.node);
-    if (earlier === undefined || prefersLaterStep(earlier.status, target.status))
-      shownByNode.set(target.node, target);
-  }
+  for (const { targets } of steps)
+    for (const target of targets) {
+      const earlier = shownByNode.get(target.node);
+      if (earlier === undefined || prefersLaterStep(earlier.status, target.status))
+        shownByNode.set(target.node, target);
+    }
+  const rows = steps.flatMap(({ name, targets }) =>
+    targets
+      .filter((target) => shownByNode.get(target.node) === target)
+      .map((target) => ({ step: parseStepName(target.step ?? name).shared, target })),
+  );
   // The sort is stable, so rows with the same status stay in the plan's order.
-  return allRows
-    .filter(({ target }) => shownByNode.get(target.node) === target)
-    .sort((a, b) => urgencyOf(a.target.status) - urgencyOf(b.target.status));
+  return rows.sort((a, b) => urgencyOf(a.target.status) - urgencyOf(b.target.status));
 };
 
 /** '96 changed, 2 failed', the most urgent first. */

@@ -62,7 +62,7 @@ export class LiveOutput {
       await Promise.race([Promise.all(this.#activeReads), roundTimeout]);
       if (this.#chunksRead === chunksBefore) break;
     }
-    const storedOrders = this.#run.facts?.orders;
+    const storedOrders = this.#run.liveFacts?.orders;
     const warnings: string[] = [];
     for (const [order, progress] of this.#progress) {
       const { offset: printedBytes, isLast: hasNodeSentAll } = progress;

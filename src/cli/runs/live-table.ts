@@ -131,11 +131,16 @@ const shownView = ({ steps }: PlanView): PlanView => {
   };
 };
 
+/** A table is redrawn from the same view every second, and for each line of output. */
+const contents = new WeakMap<PlanView, { readonly view: PlanView; readonly nodeRows: readonly NodeRow[] }>();
+
 /** At most `rows` lines of at most `columns` characters. */
 export const liveTable = (table: LiveTable): readonly string[] => {
   const { title, columns, rows } = table;
-  const view = shownView(table.view);
-  const nodeRows = nodeRowsOf(view);
+  const { view, nodeRows } = contents.getOrInsertComputed(table.view, () => {
+    const shown = shownView(table.view);
+    return { view: shown, nodeRows: nodeRowsOf(shown) };
+  });
   const availableLines = Math.max(rows - fixedLines, stepLinesMin);
 
   // The steps may use all lines except a few that are reserved for nodes.

@@ -59,15 +59,20 @@ export const plainLines = (
   { steps }: PlanView,
   run: string,
 ): readonly string[] => {
-  const stepsBefore = new Map(before?.steps.map((step) => [step.name, step]));
-  return loopsLast(withoutIdleIterations(steps)).flatMap((step) => {
-    const stepBefore = stepsBefore.get(step.name);
-    if (stepBefore === step) return [];
-    const targetsBefore = new Map(stepBefore?.targets.map((target) => [target.node, target]));
+  // Two views of a run list the same steps and targets at the same positions, and share the unchanged steps inside loops.
+  const stepsBefore = new Map<StepView, StepView | undefined>();
+  for (const [index, step] of steps.entries()) {
+    const stepBefore = before?.steps[index];
+    if (step.isLoop === true || step !== stepBefore) stepsBefore.set(step, stepBefore);
+  }
+  return loopsLast(withoutIdleIterations([...stepsBefore.keys()])).flatMap((step) => {
+    const stepBefore = stepsBefore.get(step);
     const lines = step.targets
       // While a node is inside a loop, the lines of its steps report on it.
-      .filter((target) => target.step === undefined)
-      .filter((target) => isTargetWorthPrinting(targetsBefore.get(target.node), target))
+      .filter(
+        (target, index) =>
+          target.step === undefined && isTargetWorthPrinting(stepBefore?.targets[index], target),
+      )
       .map((target) => targetLine(step.name, target));
     if (isStepWorthPrinting(stepBefore, step)) lines.push(stepLine(step, run));
     return lines;

@@ -61,7 +61,7 @@ const groupByOutput = (
     const step = parseStepName(name).shared;
     for (const target of targets) {
       const { status, output, exitCode, reason } = target;
-      const wasShown = shown.has(attemptOrderKey(facts, name, target));
+      const wasShown = shown.size > 0 && shown.has(attemptOrderKey(facts, name, target));
       if (!shouldList(target, { isPlan, wasShown })) continue;
       const succeeded = hasSucceeded(target);
       const newOutput = wasShown ? '' : outputText(target);

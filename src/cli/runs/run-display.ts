@@ -1,6 +1,6 @@
 /** Shows a run in progress: a table on a terminal, lines elsewhere. */
 import { runTitle, type PlanView } from '../../orchestration/plans/model/index.ts';
-import type { RunFacts } from '../../orchestration/plans/engine/index.ts';
+import { timeoutAtMs, type RunFacts } from '../../orchestration/plans/engine/index.ts';
 import type { CommandEnvironment, OutputStream, FuturesClient } from '../command/environment.ts';
 import { roughDuration, escapeForTerminal } from '../command/output.ts';
 import { liveTable, windowText } from './live-table.ts';
@@ -11,6 +11,12 @@ import { runHeading, type ShownRun } from './shown-run.ts';
 
 /** Limits redrawing, because changes arrive in bursts. */
 const refreshEveryMs = 100;
+/**
+ * Deriving a view visits every target, so a large run gets one less often: every second with 5,000 targets, and at least every two seconds.
+ * Otherwise, its cost would grow with the square of the run's size.
+ */
+const targetsPerRefresh = 500;
+const refreshesPerViewMax = 20;
 /** The table is redrawn this often even without changes, because it shows elapsed seconds. */
 const refreshAnywayMs = 1_000;
 /** Replaces `refreshAnywayMs` while progress bars are shown. */
@@ -50,6 +56,10 @@ class RedrawnBlock {
   }
 }
 
+/** The end of the run's window, and its timeout, change its view without any change in the store. */
+const timeLimitsPassed = (facts: RunFacts, nowMs: number): number =>
+  [facts.run.untilMs ?? Infinity, timeoutAtMs(facts, nowMs)].filter((atMs) => nowMs >= atMs).length;
+
 export class RunDisplay {
   readonly #output: OutputStream;
   readonly #run: ShownRun;
@@ -61,6 +71,12 @@ export class RunDisplay {
   #timer: NodeJS.Timeout | undefined;
   #changeCountShown = 0;
   #shownAtMs = -Infinity;
+  /** The latest view that was derived. The table is redrawn from it until the run changes. */
+  #view: PlanView | undefined;
+  #timeLimitsInView = 0;
+  /** How many refreshes must pass before the next view. */
+  #refreshesToSkip = 0;
+  /** The view up to which lines have been printed. */
   #previousView: PlanView | undefined;
 
   constructor(
@@ -93,25 +109,43 @@ export class RunDisplay {
   /** Erases the table or, without a terminal, prints the remaining lines. */
   end(): void {
     clearInterval(this.#timer);
-    if (this.#block === undefined) this.#writeLines();
-    else this.#block.erase();
+    if (this.#block !== undefined) return this.#block.erase();
+    this.#view = this.#run.view;
+    this.#writeLines();
   }
 
   #refresh(): void {
     const nowMs = this.#clusterTime();
-    const isRedrawDue = this.#isRedrawDue(nowMs);
-    const hasChanged = this.#changeCountShown !== this.#run.changeCount;
-    if (!hasChanged && !isRedrawDue) return;
-    this.#changeCountShown = this.#run.changeCount;
+    const hasNewView = this.#updateView(nowMs);
+    if (!hasNewView && !this.#isRedrawDue(nowMs)) return;
     this.#shownAtMs = nowMs;
     if (this.#block === undefined) this.#writeLines();
     else if (this.#isRerunWait) this.print(this.#newLines());
     else this.#writeTable(this.#block, nowMs);
   }
 
+  /** Derives the view again if it is outdated, and the last one is old enough. Returns whether it has done so. */
+  #updateView(nowMs: number): boolean {
+    if (this.#refreshesToSkip > 0) {
+      this.#refreshesToSkip -= 1;
+      return false;
+    }
+    const { changeCount } = this.#run;
+    // Lines report only what has happened in the store.
+    const facts = this.#block && this.#run.liveFacts;
+    const timeLimits = facts === undefined ? 0 : timeLimitsPassed(facts, nowMs);
+    if (changeCount === this.#changeCountShown && timeLimits === this.#timeLimitsInView) return false;
+    this.#changeCountShown = changeCount;
+    this.#timeLimitsInView = timeLimits;
+    this.#view = this.#run.view;
+    const targetCount = this.#view?.steps.reduce((sum, { targets }) => sum + targets.length, 0) ?? 0;
+    this.#refreshesToSkip = Math.min(Math.ceil(targetCount / targetsPerRefresh), refreshesPerViewMax) - 1;
+    return true;
+  }
+
   /** A wait for reruns prints lines on a terminal too, above a single line in place of the table. */
   get #isRerunWait(): boolean {
-    const { facts } = this.#run;
+    const facts = this.#run.liveFacts;
     return facts !== undefined && isRerunWait(facts.run.plan);
   }
 
@@ -123,13 +157,13 @@ export class RunDisplay {
 
   /** What has changed since the last call. */
   #newLines(): readonly string[] {
-    const { view, commandLineReference } = this.#run;
+    const view = this.#view;
     if (view === undefined) return [];
     const before = this.#previousView;
     this.#previousView = view;
     return this.#isRerunWait
       ? rerunWaitProgressLines(before, view)
-      : plainLines(before, view, commandLineReference);
+      : plainLines(before, view, this.#run.commandLineReference);
   }
 
   #writeLines(): void {
@@ -137,7 +171,8 @@ export class RunDisplay {
   }
 
   #writeTable(block: RedrawnBlock, nowMs: number): void {
-    const { view, facts, waits } = this.#run;
+    const view = this.#view;
+    const { liveFacts: facts, waits } = this.#run;
     if (view === undefined || facts === undefined) return;
     if (this.#isRerunWait) return block.write([this.#title(facts, nowMs)]);
     const columns = this.#output.columns || defaultColumns;

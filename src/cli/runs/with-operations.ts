@@ -1,4 +1,5 @@
 /** Connects a command to the operations module: plans come from the working directory, and notices go to standard error. */
+import { setV8Flags } from '../../lib/garbage/index.ts';
 import { InvalidPlanError, planDirectory } from '../../orchestration/operations/index.ts';
 import type { OfflineContext, OperationContext } from '../../orchestration/operations/index.ts';
 import { warningPrinter, withFuturesClient } from '../command/command-options.ts';
@@ -30,13 +31,16 @@ export const withOperations = (
   options: ClientOptions & { readonly wait?: boolean },
   timeoutMs: number,
   use: (context: OperationContext & { readonly client: FuturesClient }) => Promise<void>,
-): Promise<void> =>
-  printingProblems(
+): Promise<void> => {
+  // By default, V8 would let the garbage of a large run grow to several times its data.
+  setV8Flags('smallHeap');
+  return printingProblems(
     environment,
     withFuturesClient(environment, options, (client) =>
       use({ ...offlineContext(environment, timeoutMs), client, isDetached: options.wait === false }),
     ),
   );
+};
 
 export const withoutCluster = (
   environment: CommandEnvironment,
