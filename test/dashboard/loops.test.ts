@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { assert, describe, expect, test, vi } from 'vitest';
 import { newRun, shownDetails, shownEntry, withResult, withRun } from '../../src/console/history/records.ts';
 import { notificationOfEvent } from '../../src/console/notifications/run-events.ts';
 import { planSymptoms } from '../../src/dashboard/server/incidents/plan-symptoms.ts';
@@ -9,7 +9,7 @@ import { heldProducers } from '../../src/orchestration/operations/waits/held-pro
 import { IndexedRun } from '../../src/orchestration/orchestrator/runs/run-index.ts';
 import { orchestratorName } from '../../src/protocol/events/index.ts';
 import { planResultKey, planRunKey, questionKey } from '../../src/protocol/keys/index.ts';
-import { planView } from '../../src/orchestration/plans/engine/index.ts';
+import { planView, preparedRun } from '../../src/orchestration/plans/engine/index.ts';
 import {
   writeOrder,
   writeOrderResult,
@@ -126,6 +126,28 @@ describe("a loop on the run's page", () => {
       { name: 'web.drain@web2', status: 'failed', isInLoop: true, output: 'open' },
       { name: 'web.update@web2', status: 'skipped' },
     ]);
+  });
+
+  test('does not parse a run in progress again to find out whether it can be resumed', () => {
+    const facts = new FakeFacts();
+    const value = writePlanRun(rolloutOver(2, 'concurrency: 1', drain, update).model.run);
+    const run = stored(planRunKey('main', 'r1'), value);
+    const readValue = vi.fn<() => Uint8Array>(() => value);
+    facts.addPlanPart(Object.defineProperty(run, 'value', { get: readValue }));
+    expect(planRunView(snapshotOf(facts, allRights), topic).status).toBe('running');
+    expect(readValue).toHaveBeenCalledOnce();
+  });
+
+  test("keeps the engine's caches only while the run is in progress", () => {
+    const keepsCaches = (rollout: Rollout): boolean => {
+      const [state] = snapshotWith(rollout).plans.runs;
+      assert(state !== undefined);
+      const before = preparedRun(state.facts.run, 'r1');
+      state.view();
+      return preparedRun(state.facts.run, 'r1') === before;
+    };
+    expect(keepsCaches(rolloutOver(2, 'concurrency: 1', drain, update))).toBe(true);
+    expect(keepsCaches(failedRollout())).toBe(false);
   });
 
   test('offers the approval that a node waits for', () => {

@@ -1,5 +1,6 @@
 /** The command dashboard: serves a local page that shows current problems. */
 import type { Command } from 'commander';
+import { setV8Flags } from '../../lib/garbage/index.ts';
 import { wholeNumber } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { locateProfile } from '../command/profile-location.ts';
@@ -19,6 +20,7 @@ const dashboard = async (
   environment: CommandEnvironment,
   options: DashboardCommandOptions,
 ): Promise<void> => {
+  setV8Flags('dashboardHeap');
   const profile = locateProfile(options.profile, environment);
   const port = options.port === undefined ? undefined : wholeNumber('--port', options.port, 1, 65_535);
   const opened = await openDashboard({

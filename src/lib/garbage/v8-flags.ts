@@ -31,6 +31,8 @@ const flagsByPurpose = {
 
   /** For commands that stream many small objects: the young generation stops growing, and the heap stays near its live size. */
   smallHeap: ['--semi-space-growth-factor=1', '--heap-growing-percent=50'],
+  /** The same for the dashboard, which holds all runs for hours, and discards a large run's view at each change. */
+  dashboardHeap: ['--semi-space-growth-factor=1', '--heap-growing-percent=20'],
 
   /** No JIT, a young generation that never grows, and only full collections, so that startup garbage does not grow the heap. */
   relayStartup: [...jitOff, '--semi-space-growth-factor=1', '--gc-global'],

@@ -2,6 +2,7 @@
 import { withoutValue } from '../../../protocol/index.ts';
 import { pause } from '../../../lib/waiting/index.ts';
 import { FuturestoreError, type Future, type SubscriptionEvent } from '../../../client/index.ts';
+import { KeySet } from './key-set.ts';
 
 export interface SubscribeClient {
   subscribe(
@@ -27,7 +28,7 @@ const retryAfterMs = 30_000;
 
 export class FollowedKeys<Fact> {
   readonly #options: FollowedKeysOptions<Fact>;
-  readonly #keys = new Set<string>();
+  readonly #keys = new KeySet();
   #pattern: string | undefined;
   #isPreferredPatternDenied = false;
   /** Whether there is nothing left to load: the subscription has caught up, or all patterns are denied. */

@@ -10,6 +10,7 @@ import {
   awaitedRunIn,
   awaitsRecord,
   cancellationRecord,
+  forgetPreparedRun,
   resumableRun,
   resumedRun,
   resumeWarnings,
@@ -26,7 +27,6 @@ import {
   type PlanView,
   type Step,
 } from '../../../orchestration/plans/model/index.ts';
-import { parseOrderKey } from '../../../protocol/keys/index.ts';
 import { awaitingApproval, type StatusTone } from '../../models/index.ts';
 import type { PlanFacts, PlanRunFact } from '../facts/facts.ts';
 import type { ArchivedRun } from '../facts/followed-archive.ts';
@@ -157,6 +157,11 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
   if (storedFacts === undefined || runFuture === undefined) return undefined;
   const facts = { ...storedFacts, turns };
   const { plan } = facts.run;
+  // The store keeps many finished runs, and their views are rarely derived again.
+  const releaseIfFinished = (): void => {
+    if (facts.result !== undefined) forgetPreparedRun(facts.run);
+  };
+  releaseIfFinished();
   const mayNeedApproval =
     facts.result === undefined && plan.steps.some(({ work }) => work.kind === 'approve');
   // The view is needed now only to find the steps that wait for approval.
@@ -165,6 +170,8 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
   const activity = awaitedRunIn(facts.place) === undefined ? 'running' : 'waiting';
   const status = facts.result?.outcome ?? (waitingStepNames.length > 0 ? awaitingApproval : activity);
   const resumptionOf = (): Resumption | undefined => {
+    // `resumableRun` would say the same, but only after parsing the run again, at each change.
+    if (facts.result === undefined || facts.result.outcome === 'ok') return undefined;
     const derived = awaitsRecord(resultFuture) ? cancellationRecord(facts, nowMs) : undefined;
     const finished = resumableRun(facts.id, runFuture, resultFuture, derived);
     if ('problem' in finished || finished.result.newerRun !== undefined) return undefined;
@@ -183,7 +190,11 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
     title: runTitle(plan),
     cause: shownCause(plan, facts.result?.cause ?? ''),
     answers: answersByStep(records.approvals, facts),
-    view: () => (view ??= planView(facts, nowMs)),
+    view: () => {
+      view ??= planView(facts, nowMs);
+      releaseIfFinished();
+      return view;
+    },
     lastStepOf: (node) => lastStepOf({ facts, run: runFuture, result: resultFuture, orders }, node),
     resumption: () => (resumption ??= { value: resumptionOf() }).value,
   };
@@ -206,7 +217,7 @@ export const answerText = ({ who, isApproved }: ApprovalAnswer): string =>
 
 /** Strips the attempt number, and any reboot, check or probe suffix, from an order's name: 'web.1' and 'web.check.2' give 'web'. */
 export const stepOfOrder = (key: string): string =>
-  (parseOrderKey(key)?.name ?? '').replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
+  key.slice(key.lastIndexOf('/') + 1).replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
 
 /** The step's direct dependencies. */
 export const stepsNeededBy = ({ require, after, when }: Step): readonly string[] => [

@@ -1,6 +1,6 @@
 /** The start and end times of a run's steps and targets. They come from the orders, which are deleted some time after the run. */
-import { stepsByName, type Plan } from '../../../orchestration/plans/model/index.ts';
-import type { OrderFacts, RunFacts } from '../../../orchestration/plans/engine/index.ts';
+import { stepsByName, type Step } from '../../../orchestration/plans/model/index.ts';
+import type { RunFacts } from '../../../orchestration/plans/engine/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import { stepOfOrder } from './plans-snapshot.ts';
 
@@ -9,76 +9,52 @@ interface Span {
   readonly endedAtMs?: number;
 }
 
-/** An order extends two spans: that of its step, and that of its target. These are their map keys. */
-interface SpanKeys {
-  readonly step: string;
-  /** The step and the node. */
-  readonly target: string;
-  /** An order inside a loop also extends the spans of the loop and of its node. */
-  readonly loop?: SpanKeys;
-}
-
-const spanKeysOf = (orderKey: string, plan: Plan): SpanKeys => {
-  const node = nodeOfKey(orderKey) ?? '';
-  const step = stepOfOrder(orderKey);
-  const iteration = stepsByName(plan).get(step)?.iteration;
-  return {
-    step,
-    target: `${step} ${node}`,
-    ...(iteration && { loop: { step: iteration.loop, target: `${iteration.loop} ${iteration.node}` } }),
-  };
-};
-
-/** By run, and then by order key. Avoids parsing thousands of order keys for each view. */
-const spanKeysCache = new WeakMap<RunFacts['orders'], Map<string, SpanKeys>>();
-
+/** Computes only the spans that are asked for, because a page shows a few of a run's thousands of targets. */
 export class RunTimes {
-  readonly #targets = new Map<string, Span>();
-  readonly #steps = new Map<string, Span>();
+  readonly #orders: RunFacts['orders'];
+  readonly #steps: ReadonlyMap<string, Step>;
+  /** The keys of each step's orders. A loop has those of all steps inside it. */
+  readonly #keysByStep = new Map<string, string[]>();
+  /** By step, and then by target. */
+  readonly #keysByTarget = new Map<string, ReadonlyMap<string | undefined, readonly string[]>>();
 
   constructor({ orders, run }: RunFacts) {
-    const keysByOrder = spanKeysCache.get(orders) ?? new Map<string, SpanKeys>();
-    spanKeysCache.set(orders, keysByOrder);
-    for (const [orderKey, order] of orders) {
-      let spanKeys = keysByOrder.get(orderKey);
-      if (spanKeys === undefined) {
-        spanKeys = spanKeysOf(orderKey, run.plan);
-        keysByOrder.set(orderKey, spanKeys);
-      }
-      extendSpan(this.#targets, spanKeys.target, order);
-      extendSpan(this.#steps, spanKeys.step, order);
-      if (spanKeys.loop === undefined) continue;
-      extendSpan(this.#targets, spanKeys.loop.target, order);
-      extendSpan(this.#steps, spanKeys.loop.step, order);
+    this.#orders = orders;
+    this.#steps = stepsByName(run.plan);
+    const add = (step: string, key: string): void =>
+      void this.#keysByStep.getOrInsertComputed(step, () => []).push(key);
+    for (const key of orders.keys()) {
+      const step = stepOfOrder(key);
+      add(step, key);
+      const loop = this.#steps.get(step)?.iteration?.loop;
+      if (loop !== undefined) add(loop, key);
     }
   }
 
   ofStep(step: string, isFinished: boolean): Span {
-    return shownSpan(this.#steps.get(step), isFinished);
+    return this.#spanOf(this.#keysByStep.get(step) ?? [], isFinished);
   }
 
   ofTarget(step: string, node: string, isFinished: boolean): Span {
-    return shownSpan(this.#targets.get(`${step} ${node}`), isFinished);
+    // An order inside a loop belongs to the loop's node, even if it goes to another one.
+    const targetOf = (key: string): string | undefined => {
+      const iteration = this.#steps.get(stepOfOrder(key))?.iteration;
+      return iteration?.loop === step ? iteration.node : nodeOfKey(key);
+    };
+    const keys = this.#keysByTarget.getOrInsertComputed(step, () =>
+      Map.groupBy(this.#keysByStep.get(step) ?? [], targetOf),
+    );
+    return this.#spanOf(keys.get(node) ?? [], isFinished);
+  }
+
+  /** Hides the end of an unfinished step or target, since only some of its orders have ended. */
+  #spanOf(keys: readonly string[], isFinished: boolean): Span {
+    let [beganAtMs, endedAtMs] = [Infinity, 0];
+    for (const key of keys) {
+      const order = this.#orders.get(key);
+      beganAtMs = Math.min(beganAtMs, order?.begunAtMs ?? order?.orderedAtMs ?? Infinity);
+      endedAtMs = Math.max(endedAtMs, order?.endedAtMs ?? 0);
+    }
+    return { ...(beganAtMs < Infinity && { beganAtMs }), ...(isFinished && endedAtMs > 0 && { endedAtMs }) };
   }
 }
-
-/** Widens the span so that it covers the order. A span has no end until one of its orders has finished. */
-const extendSpan = (
-  spans: Map<string, Span>,
-  name: string,
-  { orderedAtMs, begunAtMs, endedAtMs }: OrderFacts,
-): void => {
-  const before = spans.get(name);
-  const beganAtMs = Math.min(before?.beganAtMs ?? Infinity, begunAtMs ?? orderedAtMs);
-  const lastMs = Math.max(before?.endedAtMs ?? 0, endedAtMs ?? 0);
-  spans.set(name, { beganAtMs, ...(lastMs > 0 && { endedAtMs: lastMs }) });
-};
-
-/** Hides the end of an unfinished step or target, since only some of its orders have ended. */
-const shownSpan = (span: Span = {}, isFinished: boolean): Span => {
-  const { beganAtMs, endedAtMs } = span;
-  return {
-    ...(beganAtMs !== undefined && { beganAtMs }),
-    ...(isFinished && endedAtMs !== undefined && { endedAtMs }),
-  };
-};
