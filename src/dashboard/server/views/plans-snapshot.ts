@@ -170,10 +170,10 @@ const stateOf = (records: RunRecords, turns: TurnQueues, nowMs: number): RunStat
   const activity = awaitedRunIn(facts.place) === undefined ? 'running' : 'waiting';
   const status = facts.result?.outcome ?? (waitingStepNames.length > 0 ? awaitingApproval : activity);
   const resumptionOf = (): Resumption | undefined => {
-    // `resumableRun` would say the same, but only after parsing the run again, at each change.
-    if (facts.result === undefined || facts.result.outcome === 'ok') return undefined;
+    // `resumableRun` would say the same, but only after parsing the result again.
+    if (facts.result?.outcome === 'ok') return undefined;
     const derived = awaitsRecord(resultFuture) ? cancellationRecord(facts, nowMs) : undefined;
-    const finished = resumableRun(facts.id, runFuture, resultFuture, derived);
+    const finished = resumableRun(facts.id, runFuture, resultFuture, derived, facts.run);
     if ('problem' in finished || finished.result.newerRun !== undefined) return undefined;
     const next = resumedRun(finished.value, facts.id, finished.result);
     return { run: next, steps: remainingWork(next), warnings: resumeWarnings(next, finished.result) };

@@ -30,15 +30,19 @@ const whyIncomplete = ({ plan }: PlanRun, result: PlanResult, resultFuture: Futu
 
 /**
  * Returns the run if it has finished with work left, and otherwise the reason why it cannot be resumed. `derived` stands in for the record
- * of a cancellation that the leader has not written.
+ * of a cancellation that the leader has not written. `parsedRun` spares parsing the run's future again.
  */
 export const resumableRun = (
   runId: string,
   runFuture: Future | undefined,
   resultFuture: Future | undefined,
   derived?: PlanResult,
+  parsedRun?: PlanRun,
 ): FinishedRun | NotResumable => {
-  const parsed = readPlanRun(runFuture?.value ?? new Uint8Array());
+  const parsed =
+    parsedRun === undefined
+      ? readPlanRun(runFuture?.value ?? new Uint8Array())
+      : { ok: true as const, value: parsedRun };
   if (!parsed.ok)
     return { reason: 'not_found', problem: `run ${runId} cannot be resumed: ${parsed.problem}` };
   if (resultFuture === undefined || resultFuture.state === 'pending')
