@@ -1,6 +1,5 @@
 /** How often the display of a run in progress derives the run's view, which visits every target. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { CommandEnvironment, FuturesClient } from '../../../src/cli/command/environment.ts';
 import { RunDisplay } from '../../../src/cli/runs/run-display.ts';
 import type { ShownRun } from '../../../src/cli/runs/shown-run.ts';
 import { planOfWork, planView } from '../../../src/orchestration/plans/engine/index.ts';
@@ -45,9 +44,9 @@ class RollingRun {
   show(isTTY: boolean): RunDisplay {
     const stdout = { isTTY, columns: 200, write: (text: string) => (this.printed += text) };
     const display = new RunDisplay(
-      { stdout } as unknown as CommandEnvironment,
+      { stdout },
       this as unknown as ShownRun,
-      { state: { kind: 'connected' } } as FuturesClient,
+      { state: { kind: 'connected' } },
       Date.now,
     );
     display.begin();
