@@ -33,6 +33,8 @@ const flagsByPurpose = {
   smallHeap: ['--semi-space-growth-factor=1', '--heap-growing-percent=50'],
   /** Undoes `smallHeap` and `exposeCollector`, because V8 refuses saved code that was made under other flags than the present ones. */
   commandDefaults: ['--semi-space-growth-factor=2', '--heap-growing-percent=0', '--no-expose-gc'],
+  /** The same for the dashboard, which holds all runs for hours, and discards a large run's view at each change. */
+  dashboardHeap: ['--semi-space-growth-factor=1', '--heap-growing-percent=20'],
 
   /** No JIT, a young generation that never grows, and only full collections, so that startup garbage does not grow the heap. */
   relayStartup: [...jitOff, '--semi-space-growth-factor=1', '--gc-global'],
