@@ -29,7 +29,8 @@ export const group: Group = {
     const count = usualKeys * site.scale;
     const last = lastKey(count);
     // Fills the command's cache of compiled code.
-    await site.call('resolve one/key value');
+    for (const words of ['resolve one/key value', 'get one/key', 'list one/*', 'snapshot save empty'])
+      await site.call(words);
     await site.measure(names.calls, async () => {
       for (const index of range(usualCalls * site.scale)) {
         await site.call(`resolve one/${index} value`);
