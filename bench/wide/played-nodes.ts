@@ -4,6 +4,7 @@ import { declareOperation, resolveOperation } from '../../src/client/index.ts';
 import { relayAbilities, workKinds } from '../../src/orchestration/plans/model/index.ts';
 import { writeNodeRecord, writeOrderResult } from '../../src/orchestration/plans/records/index.ts';
 import { connectionKey, nodeRecordKey, nodeRunKey, orderResultKey } from '../../src/protocol/keys/index.ts';
+import type { Operation } from '../../src/protocol/index.ts';
 import { range, type Site } from './site.ts';
 
 export const nodeAt = (index: number): string => `web${index}.prod.example.com`;
@@ -30,12 +31,15 @@ export const addNodes = (site: Site, count: number): Promise<void> =>
     ]),
   );
 
+const result = writeOrderResult({ outcome: 'changed', runs: [] });
+
+export const answerOf = (order: string): Operation => resolveOperation(orderResultKey(order), result);
+
 const answerEveryMs = 50;
 
 /** Reports each order as `changed`, until the result is disposed. */
 export const answerOrders = (site: Site): AsyncDisposable => {
   const orders = site.admin.subscribe('nodes/*/orders/*/*');
-  const result = writeOrderResult({ outcome: 'changed', runs: [] });
   const due: string[] = [];
   const stopped = new AbortController();
   const collect = async (): Promise<void> => {
@@ -43,8 +47,7 @@ export const answerOrders = (site: Site): AsyncDisposable => {
       if (event.kind === 'future' && event.future.state === 'resolved') due.push(event.key);
   };
   const answer = async (): Promise<void> => {
-    for (; !stopped.signal.aborted; await sleep(answerEveryMs))
-      await site.write(due.splice(0).map((key) => resolveOperation(orderResultKey(key), result)));
+    for (; !stopped.signal.aborted; await sleep(answerEveryMs)) await site.write(due.splice(0).map(answerOf));
   };
   const working = Promise.all([collect(), answer()]);
   return {
