@@ -1,13 +1,14 @@
 /** The relay stops reading a body as soon as it is too large. Each text here is broken off, which reading all of it would report. */
 import { expect, test } from 'vitest';
 import { limits } from '../../src/protocol/index.ts';
+import { readWaitingRecord } from '../../src/protocol/waiting/index.ts';
 import { parseExactly } from '../../src/relay/http/exact-json.ts';
 
 const many = (item: (index: number) => string): string =>
   Array.from({ length: 200_000 }, (_, index) => item(index)).join();
 const keys = many((index) => `"a/${index}"`);
 const fields = many((index) => `"f${index}":1`);
-const tooMany = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('more than 65536') };
+const tooMany = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('more than 131072') };
 
 test.each([
   ['keys', `{"keys":[${keys}`, tooMany],
@@ -27,4 +28,12 @@ test.each([
   expect(JSON.stringify(json)).toHaveLength(limits.valueBytesMax);
   const body = JSON.stringify({ json, key: 'a/b' });
   expect(JSON.stringify(parseExactly(body.replaceAll(',', ', ')))).toBe(body);
+});
+
+test('a waiting record within its own limits is read', () => {
+  const waits = Array.from({ length: 100 }, (_, index) => ({ sets: [[`a/${index}`]] }));
+  const owes = Array.from({ length: 800 }, (_, index) => ({ key: `b/${index}`, after: [...waits.keys()] }));
+  const body = JSON.stringify({ waits, owes });
+  expect(readWaitingRecord(Buffer.from(body)).ok).toBe(true);
+  expect(JSON.stringify(parseExactly(body))).toBe(body);
 });

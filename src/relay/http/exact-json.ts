@@ -11,6 +11,7 @@ import {
   limits,
   parseJson,
 } from '../../protocol/index.ts';
+import { recordLimits } from '../../protocol/waiting/index.ts';
 
 /** The whole field `json` as JSON text. It replaces the field's parsed value if that contains a `LongNumber`. */
 export class ExactJson {
@@ -25,8 +26,11 @@ const invalid = (message: string): FuturestoreError => new FuturestoreError('INV
 
 /** Deeper data could exhaust the stack. */
 const depthMax = 500;
-/** Four times the keys of the largest await. The relay has one thread, so it stops reading a body that it would refuse anyway. */
-const valuesMax = 65_536;
+/**
+ * The relay has one thread, so it stops reading a body that it would refuse anyway. A waiting record can have the most values, each of
+ * which takes at least two bytes.
+ */
+const valuesMax = recordLimits.bytesMax / 2;
 const payload = { name: 'json', lengthMax: limits.valueBytesMax };
 
 const refusalOf = (error: unknown): FuturestoreError => {
