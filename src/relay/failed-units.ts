@@ -18,6 +18,8 @@ interface FailedBefore {
   readonly units: readonly string[];
   /** The last boot in which the machine counted as back. */
   readonly bootId: string;
+  /** The announced reboot has not come, so a later one starts a new record. */
+  readonly isCalledOff?: true;
 }
 
 const recordName = 'failed-before-reboot';
@@ -31,11 +33,17 @@ export const recordFailedUnits = async (machine: Machine): Promise<void> => {
   const { state, host, bootId } = machine;
   const [failed = [], earlier] = [await host.boot.failedUnits(), await recordOf(machine)];
   const record: FailedBefore =
-    earlier === undefined || earlier.bootId === bootId
+    earlier === undefined || earlier.bootId === bootId || earlier.isCalledOff === true
       ? { units: failed, bootId }
       : { ...earlier, units: failed.filter((unit) => earlier.units.includes(unit)) };
   state.put(recordName, record);
   await state.synced();
+};
+
+/** Call it if a program has ended without the reboot that it announced. The record stays, because another program may still reboot. */
+export const callOffReboot = async (machine: Machine): Promise<void> => {
+  const record = await recordOf(machine);
+  if (record?.bootId === machine.bootId) machine.state.put(recordName, { ...record, isCalledOff: true });
 };
 
 /** Call it if no reboot was required, or if a check decides whether the machine is back. */
@@ -45,6 +53,9 @@ export const forgetFailedUnits = ({ state }: Machine): void => state.remove(reco
 export const judgeFailedUnits = async (machine: Machine): Promise<string | undefined> => {
   const before = await recordOf(machine);
   if (before === undefined || before.bootId === machine.bootId) return undefined;
+  // Another program has rebooted after all.
+  if (before.isCalledOff === true)
+    machine.state.put(recordName, { units: before.units, bootId: before.bootId });
   const units = (await machine.host.boot.failedUnits())?.filter((unit) => !before.units.includes(unit));
   if (units === undefined)
     return 'systemd did not list its failed units after the reboot: see systemctl --failed';

@@ -382,6 +382,30 @@ describe('while the boot has not finished', () => {
     await finishBoot();
   });
 
+  test('a unit that has failed since a turn that did not reboot after all is not new', async () => {
+    await hold('b');
+    await post('reboot', 'b');
+    await post('release', 'b');
+    await becomes('absent, absent');
+    await boot();
+    failedUnits = ['later.service'];
+    await rebootInTurn();
+    await finishBoot();
+  });
+
+  test('a reboot that is called off in another turn does not hide a newly failed unit', async () => {
+    await killedInReboot();
+    await post('reboot', 'b', { turn: 'other' });
+    await post('release', 'b', { turn: 'other' });
+    await boot('starting');
+    await keptForUnit();
+    await acquire('c', { timeout_ms: undefined });
+    await post('release', 'c', { after_reboot: true });
+    await boot('starting');
+    await heldForBoot();
+    await keptForUnit();
+  });
+
   test('a look at the boot before the reboot does not make the relay forget which units had failed', async () => {
     await killedInReboot();
     await client.resolve(turnPlanKey('web1', 'other'), '{}');

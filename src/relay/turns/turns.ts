@@ -36,7 +36,7 @@ import type {
   TurnProcesses,
   TurnRequest,
 } from '../../protocol/waiting/index.ts';
-import { judgeFailedUnits, recordFailedUnits } from '../failed-units.ts';
+import { callOffReboot, judgeFailedUnits, recordFailedUnits } from '../failed-units.ts';
 import { Notifier, until } from '../notifier.ts';
 import type { Host } from '../host.ts';
 import { nodeOf } from '../orders/node-record.ts';
@@ -307,8 +307,10 @@ export class Turns {
     const saved = this.#save(holder, { ending, processes });
     const newAttempt = requestAttempt(holder);
     await saved;
-    const isUnannounced = processes.untilReboot === true && holder.record.endingAfterBoot === undefined;
-    if (isUnannounced && ending.kind === 'release') await recordFailedUnits(this.#options);
+    const isAnnounced = holder.record.endingAfterBoot !== undefined;
+    const reboots = processes.untilReboot === true;
+    if (reboots && !isAnnounced && ending.kind === 'release') await recordFailedUnits(this.#options);
+    if (isAnnounced && !reboots) await callOffReboot(this.#options);
 
     const pollEnding = (): 'stop waiting' | undefined => {
       const isHeldUntilReboot = outcomeOrThrow(newAttempt())?.kind === 'held';
