@@ -101,6 +101,10 @@ const reportStoredSecrets = (keyword: string, field: YamlPart, names: SecretName
       field.hazard(
         `$${name} comes from a file, but would be stored as text for everyone who can read the run: pass it to a task in parameters, which encrypts it; if it is no secret, give it on the command line, as with "$(cat FILE)"`,
       );
+    else if (inputKeywords.has(keyword))
+      field.reportWarning(
+        `$${name} comes from --params, and is stored as text for everyone who can read the run: if it is a secret, pass it to a task`,
+      );
 };
 
 /**

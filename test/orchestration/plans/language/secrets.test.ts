@@ -104,6 +104,16 @@ test.each([
   expect(fateOf(compiled(step, { ...options, type: 'String' }))).toBe('text');
 });
 
+test.each(['command: login $key, targets: web1', toInner])(
+  'a value from --params may be used in %s, with a warning',
+  (step) => {
+    const options = { innerStep: 'command: login $word, targets: web1', encryptsSecrets: true } as const;
+    expect(compiled(step, { ...options, type: 'String', fromParamsFile: ['key'] })).toMatchObject({
+      warnings: [{ message: expect.stringContaining('is stored as text') as string }],
+    });
+  },
+);
+
 test.each<[string, Options]>([
   [toTask, {}],
   ['command: "true", targets: web1', {}],
