@@ -1,6 +1,6 @@
-import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { machineZone } from '../../../src/cli/runs/machine-zone.ts';
 import {
   readSchedule,
@@ -258,5 +258,18 @@ describe.skipIf(!existsSync(join(systemZones, 'tzdata.zi')))("with the machine's
     const words = ['add', 'nightly', 'rollback.yaml', ...timing, '--zone', zone, '--json'];
     const { stdout, stderr } = await schedule(new FakeCluster(nodes), words);
     expect(JSON.parse(stdout), stderr).toMatchObject({ zone: stored });
+  });
+
+  test.each([
+    [nightly, 'Europe/Paris', { code: 2, stderr: expect.stringContaining('--zone UTC') as string }],
+    [nightly, 'UTC', { code: 0 }],
+    [['--at', '2099-07-01 03:00+01:00'], 'Europe/Paris', { code: 0 }],
+  ])('without GNU date, %j in %s gives %j', async (timing, zone, outcome) => {
+    const zones = join(directory.path, 'zones');
+    useZones(zones, '9999a');
+    cpSync(join(systemZones, 'Etc/UTC'), join(zones, 'UTC'), { dereference: true });
+    vi.stubEnv('PATH', zones);
+    const words = ['add', 'nightly', 'rollback.yaml', ...timing, '--zone', zone];
+    expect(await schedule(new FakeCluster(nodes), words)).toMatchObject(outcome);
   });
 });
