@@ -11,8 +11,11 @@ const flagsByPurpose = {
   exposeIntrinsics: ['--allow-natives-syntax'],
   /** Starts no further compilation in the background. */
   exit: jitOff,
-  /** Switches a regular expression that backtracks too much to a linear-time engine. */
-  boundBacktracking: ['--enable-experimental-regexp-engine-on-excessive-backtracks'],
+  /** Switches a regular expression that backtracks too much to a linear-time engine, which the flag `l` then selects too. */
+  boundBacktracking: [
+    '--enable-experimental-regexp-engine',
+    '--enable-experimental-regexp-engine-on-excessive-backtracks',
+  ],
 
   /** Lets the heap double between full collections. */
   serverHeapGrowth: ['--heap-growing-percent=100'],

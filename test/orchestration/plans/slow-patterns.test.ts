@@ -1,8 +1,9 @@
 /** A `Pattern` that backtracks gives its exact result, or a refusal that names the cause. */
 import { execFileSync } from 'node:child_process';
+import { Script } from 'node:vm';
 import { fc, test } from '@fast-check/vitest';
-import { expect, vi } from 'vitest';
-import { boundedMatching } from '../../../src/lib/interrupts/index.ts';
+import { expect, onTestFinished, vi } from 'vitest';
+import { boundedMatching, untrustedRegExp } from '../../../src/lib/interrupts/index.ts';
 import { javaScriptSource, rubyMatcher } from '../../../src/orchestration/plans/model/types/ruby-regexp.ts';
 import { parseType, typeInScope } from '../../../src/orchestration/plans/model/types/types.ts';
 
@@ -49,9 +50,24 @@ test('text that cannot be decided does not become a number that fits', () => {
 });
 
 test('work that had no processor during its time is started again', () => {
-  const work = vi.fn(() => 'done');
-  work.mockImplementationOnce(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0));
-  expect(boundedMatching(work)).toEqual({ result: 'done' });
+  const rest = vi.fn(() => 'done');
+  rest.mockImplementationOnce(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0));
+  const needsLimit = untrustedRegExp('(?=a)');
+  expect(boundedMatching(() => needsLimit.test('a') && rest())).toEqual({ result: 'done' });
+  expect(rest).toHaveBeenCalledTimes(2);
+});
+
+test("the parameters of a loop's nodes do not each start a time limit", () => {
+  const run = vi.spyOn(Script.prototype, 'runInContext');
+  onTestFinished(() => run.mockRestore());
+  const commit = 'a1'.repeat(20);
+  for (let index = 0; index < 100; index += 1) {
+    expect(typeOf(String.raw`Pattern[/^web\d+$/]`).fits(`web${index}`)).toBe(true);
+    expect(typeOf(String.raw`Pattern[/\A\h{40}\z/]`).fits(commit)).toBe(true);
+  }
+  expect(run).toHaveBeenCalledTimes(1);
+  expect(typeOf('Pattern[/^(a+)+$/]').fits('a'.repeat(100_000))).toBe(true);
+  expect(run).toHaveBeenCalledTimes(2);
 });
 
 const joined = (...parts: readonly string[]) =>
@@ -60,7 +76,9 @@ const joined = (...parts: readonly string[]) =>
 test.prop([
   joined('^', '$', '\\Z', '\\z', 'a', '[$^]', '\\s', '|', '*', '(?:a$)'),
   joined('a', '$', '\n', '\r'),
-])('the anchors for a single line change no result', (ruby, text) => {
+])('neither the anchors for a single line nor the engine change a result', (ruby, text) => {
   const matches = rubyMatcher(ruby);
-  if (typeof matches !== 'string') expect(matches(text)).toBe(new RegExp(javaScriptSource(ruby)).test(text));
+  if (typeof matches === 'string') return;
+  const result = new RegExp(javaScriptSource(ruby)).test(text);
+  expect([boundedMatching(() => matches(text)), matches(text)]).toEqual([{ result }, result]);
 });
