@@ -10,7 +10,7 @@ import { knownTaskOf } from '../../../../src/orchestration/plans/records/index.t
 const sum = 'a'.repeat(64);
 const task = 'task: shop::set, targets: web1';
 
-interface Options extends Pick<PlanSources, 'encryptsSecrets' | 'fromFiles'> {
+interface Options extends Pick<PlanSources, 'encryptsSecrets' | 'fromFiles' | 'fromParamsFile'> {
   readonly type?: string;
   readonly innerType?: string;
   readonly innerStep?: string;
