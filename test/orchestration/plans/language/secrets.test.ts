@@ -10,7 +10,7 @@ import { knownTaskOf } from '../../../../src/orchestration/plans/records/index.t
 const sum = 'a'.repeat(64);
 const task = 'task: shop::set, targets: web1';
 
-interface Options extends Pick<PlanSources, 'encryptsSecrets' | 'fromFiles'> {
+interface Options extends Pick<PlanSources, 'encryptsSecrets' | 'fromFiles' | 'fromParamsFile'> {
   readonly type?: string;
   readonly innerType?: string;
   readonly innerStep?: string;
@@ -103,6 +103,16 @@ test.each([
   );
   expect(fateOf(compiled(step, { ...options, type: 'String' }))).toBe('text');
 });
+
+test.each(['command: login $key, targets: web1', toInner])(
+  'a value from --params may be used in %s, with a warning',
+  (step) => {
+    const options = { innerStep: 'command: login $word, targets: web1', encryptsSecrets: true } as const;
+    expect(compiled(step, { ...options, type: 'String', fromParamsFile: ['key'] })).toMatchObject({
+      warnings: [{ message: expect.stringContaining('is stored as text') as string }],
+    });
+  },
+);
 
 test.each<[string, Options]>([
   [toTask, {}],
