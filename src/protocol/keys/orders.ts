@@ -10,6 +10,13 @@ export const orderKey = (node: string, runId: string, name: string): string =>
  */
 export const orderResultKey = (keyOfOrder: string): string => `${keyOfOrder}/result`;
 
+/** The inverse of `orderResultKey`, without checking the rest of the key. Undefined for a key that is no result. */
+export const keyBeforeResult = (key: string): string | undefined =>
+  key.endsWith('/result') ? key.slice(0, -'/result'.length) : undefined;
+
+/** Cheaper than `parseOrderKey`, for a key that is known to be an order's. */
+export const nameOfOrder = (keyOfOrder: string): string => keyOfOrder.slice(keyOfOrder.lastIndexOf('/') + 1);
+
 /** Matches all orders of one run, and their results. */
 export const ordersOfRunPattern = (run: string): string => `nodes/*/orders/${run}/**`;
 

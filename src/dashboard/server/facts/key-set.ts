@@ -1,11 +1,13 @@
 /** A set of keys in which `KEY/result` shares the entry of `KEY`. The dashboard follows 100,000 orders, and needs the results' keys nowhere else. */
+import { keyBeforeResult, orderResultKey } from '../../../protocol/keys/index.ts';
 
-const suffix = '/result';
 const ownBit = 1;
 const resultBit = 2;
 
-const entryOf = (key: string): readonly [name: string, bit: number] =>
-  key.endsWith(suffix) ? [key.slice(0, -suffix.length), resultBit] : [key, ownBit];
+const entryOf = (key: string): readonly [name: string, bit: number] => {
+  const owner = keyBeforeResult(key);
+  return owner === undefined ? [key, ownBit] : [owner, resultBit];
+};
 
 export class KeySet {
   readonly #bits = new Map<string, number>();
@@ -29,7 +31,7 @@ export class KeySet {
   *[Symbol.iterator](): Generator<string, void, undefined> {
     for (const [name, bits] of this.#bits) {
       if ((bits & ownBit) !== 0) yield name;
-      if ((bits & resultBit) !== 0) yield name + suffix;
+      if ((bits & resultBit) !== 0) yield orderResultKey(name);
     }
   }
 }

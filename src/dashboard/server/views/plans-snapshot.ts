@@ -27,6 +27,7 @@ import {
   type PlanView,
   type Step,
 } from '../../../orchestration/plans/model/index.ts';
+import { nameOfOrder } from '../../../protocol/keys/index.ts';
 import { awaitingApproval, type StatusTone } from '../../models/index.ts';
 import type { PlanFacts, PlanRunFact } from '../facts/facts.ts';
 import type { ArchivedRun } from '../facts/followed-archive.ts';
@@ -217,7 +218,7 @@ export const answerText = ({ who, isApproved }: ApprovalAnswer): string =>
 
 /** Strips the attempt number, and any reboot, check or probe suffix, from an order's name: 'web.1' and 'web.check.2' give 'web'. */
 export const stepOfOrder = (key: string): string =>
-  key.slice(key.lastIndexOf('/') + 1).replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
+  nameOfOrder(key).replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
 
 /** The step's direct dependencies. */
 export const stepsNeededBy = ({ require, after, when }: Step): readonly string[] => [
