@@ -34,7 +34,7 @@ export interface JsonLimits {
   readonly payload?: { readonly name: string; readonly lengthMax: number };
 }
 
-/** The `problem` of a text that exceeds `valuesMax`, and of one that exceeds `payload.lengthMax`. */
+/** The `problem` of JSON that exceeds `valuesMax`, and of JSON that exceeds `payload.lengthMax`. */
 export const jsonSizeProblems = { values: 'too many values', payload: 'too long a value' } as const;
 
 /** Called with each number and its position in the text. Can return something else to stand in its place. */

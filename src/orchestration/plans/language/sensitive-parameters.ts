@@ -6,7 +6,7 @@ import { isMap } from './parts.ts';
 import type { YamlPart } from './parts.ts';
 
 /**
- * From the strictest. A `Sensitive` value is never stored as text. One with a file of its own is probably a password, so only a text for
+ * From the strictest. A `Sensitive` value is never stored as text. One with a file of its own is probably a password, so only a message for
  * people, such as a question, may have it. A file with all parameters has ordinary values too, so every step may use those.
  */
 const origins = ['sensitive', 'file', 'params'] as const;
