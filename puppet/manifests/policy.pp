@@ -54,11 +54,13 @@ class futurestore::policy {
     |-END
   if $futurestore::policy_source != 'acl' {
     exec { 'futurestore: the policies of Hiera are in force':
-      command   => $futurestore::policy_source ? { 'hiera' => $recover, default => "${recover} --check; echo '${advice}'; exit 1" },
-      onlyif    => "${recover} --check; test \$? -eq 7",
-      provider  => shell,
-      logoutput => true,
-      require   => File['/etc/futurestore/policy.yaml'],
+      command     => $futurestore::policy_source ? { 'hiera' => $recover, default => "${recover} --check; echo '${advice}'; exit 1" },
+      onlyif      => "${recover} --check; test \$? -eq 7",
+      provider    => shell,
+      # Without a cache directory, the command leaves no compiled code in root's home.
+      environment => ['XDG_CACHE_HOME=/dev/null/none'],
+      logoutput   => true,
+      require     => File['/etc/futurestore/policy.yaml'],
     }
   }
 }

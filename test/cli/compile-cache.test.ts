@@ -23,6 +23,10 @@ test('short commands keep their compiled code, and programs that run for months 
   expect(keptFor('get', join(directory, 'missing'))).toEqual([]);
 });
 
+test("the check that Puppet runs on every node leaves nothing in root's home", () => {
+  expect(keptFor('check-config')).toEqual([]);
+});
+
 test.skipIf(process.getuid?.() !== 0)('no code is taken from the directory of another user', () => {
   chownSync(directory, 65534, 65534);
   expect(keptFor('get')).toEqual([]);

@@ -50,6 +50,8 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
     for (const file of ['redhat-release', 'rocky-release'])
       machine.write(`/etc/${file}`, 'Rocky Linux release 9.4 (Blue Onyx)\n');
     machine.write('/etc/dnf/vars/releasever', '9\n');
+    // The command caches its code only if this exists.
+    await machine.ask('mkdir -p /root/.cache');
     // Red Hat's systems don't have this plugin.
     machine.write('/etc/dnf/plugins/local.conf', '[main]\nenabled=0\n');
     // Debian's rpm has its database in the home directory.
@@ -105,9 +107,8 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
         old: 'Provides: nodejs(engine) = 24.11.0',
         nodejs: 'Provides: nodejs(engine) = 26.0.0',
       });
-      await machine.ask(
-        `dnf -y --refresh install old && { [ -e /usr/bin/node ] || ln -s ${process.execPath} /usr/bin; }`,
-      );
+      await machine.ask(`dnf -y --refresh install old &&
+        { [ /usr/bin/node -ef ${process.execPath} ] || ln -sf ${process.execPath} /usr/bin/node; }`);
       const own = 'SERVER_CONFIG=/etc/by-hand.yaml';
       machine.write('/etc/default/futurestore', own);
       await provide('1.0.0');

@@ -91,8 +91,10 @@ describe("the workflow's build command", () => {
     await sh(`tar -xzf ${output}/futurestore-client-${built}.tgz --strip-components 1`, client);
     const manifest = JSON.parse(readFileSync(join(client, 'package.json'), 'utf8')) as Record<string, string>;
     expect(manifest['version']).toBe(built);
-    for (const field of ['main', 'types'])
-      expect(readFileSync(join(client, manifest[field] ?? field), 'utf8')).toContain('connectWithProfile');
+    const read = (file = ''): string => readFileSync(join(client, file), 'utf8');
+    expect(read(manifest['main'])).toContain('connectWithProfile');
+    expect(read(manifest['types'])).toContain("export * from './public.ts'");
+    expect(read('dist/client/public.d.ts')).toContain('connectWithProfile');
   });
 });
 

@@ -5,14 +5,16 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 
-/** For long-running commands, the cache would only cost memory. */
-const daemonCommands: ReadonlySet<string> = new Set([
+const uncachedCommands: ReadonlySet<string> = new Set([
+  // For long-running commands, the cache would only cost memory.
   'server',
   'relay',
   'dev',
   'dashboard',
   'console',
   'puppetdb',
+  // Puppet runs this on every node, where the cache would outlast the package in root's home.
+  'check-config',
 ]);
 
 /** Cached code is executed, so it must not come from another user's home directory, which `sudo` can leave in HOME. */
@@ -24,7 +26,7 @@ export const useCompileCache = (
   variables: Readonly<Record<string, string | undefined>>,
   enable: (directory: string) => unknown = enableCompileCache,
 ): void => {
-  if (command === undefined || daemonCommands.has(command)) return;
+  if (command === undefined || uncachedCommands.has(command)) return;
   const directory = variables['XDG_CACHE_HOME'] || join(homedir(), '.cache');
   try {
     if (isOwnedByUser(directory)) enable(join(directory, 'futurestore'));
