@@ -101,6 +101,6 @@ test('the small client has all exports and types, with one dependency and no nat
   expect(licences).toMatch(/^ws \d/m);
   expect(licences).not.toMatch(/^(classic-level|ldapts|nodemailer) /m);
   await compile(alone, 'main.ts', "console.log(Object.keys(await import('futurestore-client')).join());");
-  const exported = Object.keys(await import('../../src/client/index.ts')).sort();
+  const exported = Object.keys(await import('../../src/client/public.ts')).sort();
   expect(await outputOf('node main.js')).toBe(`${exported.join()}\n`);
 });
