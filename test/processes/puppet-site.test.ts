@@ -211,7 +211,10 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
       ['app1.site', ''],
       ['sql1.site', ''],
     ] as const) {
-      const { code, output } = await on(name).run(`futurestore doctor --timeout 3m ${options}`);
+      // Removing a node leaves its users' home directories alone, so their own commands must not cache there.
+      const { code, output } = await on(name).run(`futurestore doctor --timeout 3m ${options}`, {
+        XDG_CACHE_HOME: '/tmp',
+      });
       expect(code, output).toBe(0);
     }
   });
