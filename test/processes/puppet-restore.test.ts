@@ -197,7 +197,7 @@ describe.skipIf(puppetVersion === undefined)("a server's catalog", () => {
     };
     expect(await restarts({})).toBe(false);
     expect(await restarts({ 'futurestore::server::settings': { stop_grace: '9s' } })).toBe(true);
-    expect(await restarts({ 'futurestore::version': '0.1.0' })).toBe(true);
+    expect(await restarts({ 'futurestore::version': nodeFacts.futurestore.installed })).toBe(true);
   });
 
   // Promise: mixed-versions

@@ -41,7 +41,7 @@ export interface Compiled {
 export const nodeFacts = {
   os: { family: 'Debian', architecture: 'amd64' },
   futurestore: {
-    installed: '0.1.0',
+    installed: '0.5.0',
     puppet: { certificate: '/ssl/cert.pem', key: '/ssl/key.pem', authority: '/ssl/ca.pem' },
   },
 };
