@@ -247,11 +247,14 @@ test('os_patching continues after a tolerated failure, and that machine is unmut
 describe('patroni, resumed with other roles', () => {
   const updated = each('updated', web);
 
-  /** Returns the ID that the command gives for a resume. The plan's name may also fit the failed runs of other tests. */
+  /** The plan's name may also fit the failed runs of other tests. */
+  const idToResume = ({ stdout, stderr }: CommandResult): string =>
+    /To resume: .* (\d{8}-\d{4}-\w+)/.exec(stdout + stderr)?.[1] ?? 'no ID';
+
   const failHalfWay = async (procedure: Procedure, node: string): Promise<string> => {
     const result = await start(procedure, [node]);
     expectEnd(result, 3, procedure.halfWay);
-    return /To resume: .* (\d{8}-\d{4}-\w+)/.exec(result.stdout + result.stderr)?.[1] ?? 'no ID';
+    return idToResume(result);
   };
 
   test('after a failover, the former leader is updated too', async ({ skip }) => {
@@ -271,10 +274,14 @@ describe('patroni, resumed with other roles', () => {
     add('leader.web2');
     const resumed = await repairAndResume(id, 'web2');
     expectEnd(resumed, 3, ['leader.web2', 'updated.web1', 'no-reads.web2']);
-    expect(resumed.stdout + resumed.stderr).toContain('put it back in service, and start a new run');
+    expect(resumed.stdout + resumed.stderr).toContain(
+      'put it back in service, and start a new run; resume that one if it stops for the node',
+    );
     rmSync(site('no-reads.web2'));
     const again = await start({ ...patroni, before: ['leader.web2', 'updated.web1'] }, []);
-    expectEnd(again, 0, [...updated, 'leader.web1']);
+    expectEnd(again, 3, ['leader.web2', 'updated.web1']);
+    expect(again.stdout).toContain('has left web2 half-way');
+    expectEnd(await futurestore('plan', 'resume', idToResume(again)), 0, [...updated, 'leader.web1']);
   });
 
   test('after the old leader has failed, no leader is restarted', async ({ skip }) => {
