@@ -14,7 +14,7 @@ import {
   type PlanRun,
 } from '../../../src/orchestration/plans/model/index.ts';
 import { ModelRun } from '../../orchestration/plans/engine/support/model.ts';
-import { loop, planText, runOf, subPlan } from '../../orchestration/plans/loops/support.ts';
+import { loop, planText, runOf, step as stepText, subPlan } from '../../orchestration/plans/loops/support.ts';
 import { finishedOrder, startedOrder, unclaimedOrder } from '../../support/order-facts.ts';
 import { drawLoopPlan } from '../fleet/loop-texts.ts';
 import { Random } from '../random.ts';
@@ -191,4 +191,28 @@ test('no slow drain on a controller makes another one fail', () => {
   const counts = new Counts();
   for (let seed = 0; seed < 30; seed += 1) expect(problemOf(seed, counts, plan, 0.2)).toBeUndefined();
   expect(counts.get('order behind its own run')).toBeGreaterThan(5);
+});
+
+test.each([
+  { limit: 'concurrency: 1', isStopped: true, failures: [] },
+  { limit: 'concurrency: 1', isStopped: false, failures: ['cleanups'] },
+  { limit: 'tries: 1', isStopped: true, failures: ['cleanups'] },
+])('only a stop by the queue excuses a cleanup, and only one with a limit: %j', (example) => {
+  const failures: string[] = [];
+  const fail = (check: string): void => void failures.push(check);
+  const checks = new KeywordChecks({ fail, count: () => undefined, decidesAtOnce: true });
+  const cleanup = stepText('cleanup', 'a,b', 'always: true', example.limit);
+  const key = 'nodes/a/orders/r1/work.1';
+  checks.runStarted('r1', runOf(planText('timeout: 1d', stepText('work', 'a,b'), cleanup)));
+  checks.ordered(key);
+  checks.started(key);
+  checks.finished(key);
+  checks.closed(key, 'changed');
+  checks.runEnded('r1', {
+    outcome: 'failed',
+    cause: 'the cleanup cleanup did not run to the end',
+    steps: [],
+    ...(example.isStopped && { stoppedFor: [{ run: 'r0', step: 'work', nodes: ['b'] }] }),
+  });
+  expect(failures).toEqual(example.failures);
 });

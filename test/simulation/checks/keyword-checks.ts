@@ -12,7 +12,7 @@ import type {
 import { LoopChecks, type Judge } from './loop-checks.ts';
 import { ResumeChecks } from './resume-checks.ts';
 import { isRunning, RunLog, type LoggedOrder } from './run-log.ts';
-import { cleanupName, lockstepDescription, loopOf } from './step-rules.ts';
+import { cleanupName, lockstepDescription, loopOf, nodesAtOnce } from './step-rules.ts';
 
 interface Run {
   readonly log: RunLog;
@@ -190,7 +190,8 @@ export class KeywordChecks {
   }
 
   /** A cleanup is due once any work of its plan, sub-plan or pass through a loop has started. */
-  #judgeCleanups({ id, run: { plan }, orders }: RunLog, { outcome, cause = '' }: PlanResult): void {
+  #judgeCleanups({ id, run: { plan }, orders }: RunLog, result: PlanResult): void {
+    const { outcome, cause = '' } = result;
     for (const step of plan.steps) {
       const path = pathOf(step);
       const depth = path.indexOf(cleanupName);
@@ -206,9 +207,7 @@ export class KeywordChecks {
         continue;
       }
       const isNamed = cause.includes(step.name) || / and \d+ other/.test(cause);
-      // A cleanup whose node does not start it outlasts the plan's timeout.
-      const mayBeMissed = outcome === 'cancelled' || (outcome === 'timed_out' && orders.some(isOpenCleanup));
-      if (isNamed && mayBeMissed) this.#judge.count('cleanup named as missed');
+      if (isNamed && mayMissCleanup(step, orders, result)) this.#judge.count('cleanup named as missed');
       else this.#judge.fail('cleanups', `${id} ends without its cleanup ${step.name}: ${outcome}, ${cause}`);
     }
   }
@@ -229,3 +228,11 @@ const hasWaitedBehind = ({ node, orderedAt }: LoggedOrder, other: LoggedOrder): 
 
 const isOpenCleanup = ({ step, outcome }: LoggedOrder): boolean =>
   step.always === true && outcome === undefined;
+
+const mayMissCleanup = (step: Step, orders: readonly LoggedOrder[], result: PlanResult): boolean => {
+  // A cleanup whose node does not start it outlasts the plan's timeout.
+  if (result.outcome === 'timed_out') return orders.some(isOpenCleanup);
+  // After a stop by the queue, a cleanup with a limit could take further nodes out of service.
+  if (result.stoppedFor !== undefined || result.newerRun !== undefined) return nodesAtOnce(step) < Infinity;
+  return result.outcome === 'cancelled';
+};
