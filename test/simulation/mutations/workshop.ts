@@ -9,10 +9,10 @@ import { modeOf } from './seeds.ts';
 import { runTrial, type Seeds } from './trial-process.ts';
 
 /**
- * A run that takes more processor time counts as hanging, and the mutation as found. A normal run takes about a second, rarely
- * ten.
+ * A run that takes more processor time counts as hanging, and the mutation as found. A normal run takes about a second, but a long one
+ * with reruns can take a minute.
  */
-const seedMsMax = 60_000;
+const seedMsMax = 180_000;
 
 export interface Trial extends Seeds {
   /** Seeds that also fail without the mutation, and so say nothing about it. */
