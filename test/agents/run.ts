@@ -51,9 +51,8 @@ export interface AgentsReport {
   readonly directory?: string;
 }
 
-/** Node.js 26 takes about 42 KiB of it for the TLS connection, and up to 20 KiB is an agent's share of V8's young generation. */
-const kibPerAgentMax = 80;
-/** What a process has to take before it has worked at all is up to 64 MiB, which fewer agents do not share well … */
+const kibPerAgentMax = 64;
+/** What a process has to take before it has worked at all is some 35 MiB, which fewer agents do not share well … */
 const agentsForWhole = 10_000;
 /** … and with fewer than these it varies by more than what they cost. */
 const agentsForFurther = 3_000;

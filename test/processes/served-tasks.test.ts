@@ -57,7 +57,7 @@ describe.skipIf(missing !== undefined)('with a real Puppet server', () => {
     const client = await cluster.connect();
     while ((await client.get(`nodes/${node}/relay`)) === undefined) await sleep(50);
     await client.close();
-  }, 600_000);
+  });
   afterAll(async () => {
     await agents?.close();
     await cluster?.close();
