@@ -1,7 +1,9 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
+import { collectGarbage } from '../../../src/lib/garbage/index.ts';
 import { gatewayLimits } from '../../../src/store/gateway/index.ts';
 import { PendingHandshakes } from '../../../src/store/gateway/sockets/pending-handshakes.ts';
 
@@ -61,6 +63,31 @@ test('silent sockets make room for new ones, but sockets that wait for a handsha
   expect(closed).toHaveLength(1);
   expect(connectionRefused.at(-1)).toBe('capacity: too many connections are queued for a TLS handshake');
   expect(handshakes.queued).toBe(4);
+});
+
+test('an open socket does not keep the first bytes of its handshake in memory', async () => {
+  const begun = Promise.withResolvers<WeakRef<ArrayBufferLike>>();
+  const handshakes = new PendingHandshakes({
+    resizeBacklog: () => undefined,
+    limits: gatewayLimits,
+    proxies: [],
+    nowMs: () => 0,
+    nextIteration: setImmediate,
+    overloaded: () => undefined,
+    unidentifiedElsewhere: () => 0,
+    beginTls: (socket) => begun.resolve(new WeakRef((socket.read() as Buffer).buffer)),
+    connectionRefused: () => expect.unreachable(),
+  });
+  server = createServer((socket) => handshakes.enter(socket));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  clients.push(client.on('error', () => undefined));
+  client.write('hello');
+  const firstBytes = await begun.promise;
+  // An object that a WeakRef was made for stays until the next turn.
+  await nextTurn();
+  collectGarbage();
+  expect(firstBytes.deref()).toBeUndefined();
 });
 
 // Promise: lost-producers

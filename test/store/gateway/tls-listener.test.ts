@@ -183,6 +183,18 @@ describe('the listener for agents', () => {
     await stillServes(rig);
   });
 
+  test('agrees on HTTP/1.1 in the handshake, and refuses a client that offers only other protocols', async () => {
+    const rig = await start();
+    const options = await tlsOptions(rig);
+    const both = connectTls({ ...options, ALPNProtocols: ['h2', 'http/1.1'] });
+    await once(both, 'secureConnect');
+    expect(both.alpnProtocol).toBe('http/1.1');
+    both.destroy();
+    const other = connectTls({ ...options, ALPNProtocols: ['h2'] });
+    await expect(once(other, 'secureConnect')).rejects.toThrow(/no application protocol/);
+    await stillServes(rig);
+  });
+
   // Promise: authentication
   test('pitfall 51: identifies an agent after a resumed handshake, too', async () => {
     const rig = await start();

@@ -119,6 +119,11 @@ export class PendingHandshakes {
       this.#keptWaiting.delete(name);
     });
     this.#countUnidentified(socket);
+    this.#startReading(socket);
+  }
+
+  /** Separate from `enter`, whose listener would otherwise keep the first bytes in memory for as long as the socket is open. */
+  #startReading(socket: Socket): void {
     const { tlsHandshakeMs } = this.#options.limits;
     const pending: PendingSocket = {
       socket,

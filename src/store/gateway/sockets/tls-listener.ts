@@ -145,7 +145,8 @@ export class TlsListener implements AgentListener {
       // The built-in check is too strict, since it requires a complete chain up to a root. It is also too lax, since it accepts a resumed
       // session that has no certificate. So `#upgrade` checks the certificate instead.
       rejectUnauthorized: false,
-      ALPNProtocols: ['http/1.1'],
+      // Node.js would copy `ALPNProtocols` into a pooled buffer for each socket, which keeps the pool's whole block in memory.
+      ALPNCallback: ({ protocols }) => protocols.find((protocol) => protocol === 'http/1.1'),
       handshakeTimeout: limits.tlsHandshakeMs,
       headersTimeout: limits.httpRequestMs,
       requestTimeout: limits.httpRequestMs,
