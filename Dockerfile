@@ -16,8 +16,8 @@ COPY --from=build /program /usr/local/lib/futurestore
 # A new volume gets the owner of the directory that it is mounted on.
 RUN ln -s /usr/local/lib/futurestore/dist/cli/futurestore.js /usr/local/bin/futurestore && \
     mkdir -p /etc/futurestore /var/lib/futurestore && chown 7421:7421 /etc/futurestore /var/lib/futurestore
-# For glibc. They save about 10 KiB per agent.
-ENV MALLOC_MMAP_THRESHOLD_=20480 MALLOC_TOP_PAD_=0
+# These save a server's memory.
+ENV MALLOC_MMAP_THRESHOLD_=20480 MALLOC_TOP_PAD_=0 NODE_OPTIONS=--max-semi-space-size=8
 USER 7421:7421
 WORKDIR /etc/futurestore
 ENTRYPOINT ["futurestore"]

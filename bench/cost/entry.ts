@@ -3,7 +3,7 @@
  * because the machine's speed changes within minutes.
  */
 import { readdirSync, readFileSync } from 'node:fs';
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
+import { serverMemoryVariables } from '../../src/cli/daemons/server-memory.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { FuturestoreClient } from '../load/futurestore-client.ts';
 import { processorSeconds } from '../machine.ts';
@@ -69,7 +69,7 @@ const takeTurn = async ({ cluster, clients, turns }: Candidate): Promise<void> =
 export const entryTable = async (builds: readonly string[], rounds: number): Promise<string> => {
   const options = {
     node: await bundledNode(),
-    env: serverMallocVariables,
+    env: serverMemoryVariables,
     settings: { gateway: { workers: 'auto' } },
   };
   const candidates: Candidate[] = [];

@@ -4,7 +4,7 @@
  */
 import process from 'node:process';
 import { Command, InvalidArgumentError } from 'commander';
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
+import { serverMemoryVariables } from '../../src/cli/daemons/server-memory.ts';
 import { createAuthority } from '../../src/lib/issuing/index.ts';
 import { errorMessage } from '../../src/lib/values/index.ts';
 import { ProcessCluster, sleep } from '../../test/support/process-cluster.ts';
@@ -34,7 +34,7 @@ const options = new Command('npm run bench -- overload')
 const prefix = memoryLimitPrefix(options.memory);
 const authority = await createAuthority('agents', Date.now());
 const cluster = await ProcessCluster.create({
-  env: serverMallocVariables,
+  env: serverMemoryVariables,
   settings: { gateway: { workers: options.threads === undefined ? 'auto' : Number(options.threads) } },
 });
 const flooder = new LibraryCrowd(cluster, authority, 0, 1);

@@ -3,7 +3,7 @@
  * have the malloc settings of the systemd unit.
  */
 import process from 'node:process';
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
+import { serverMemoryVariables } from '../../src/cli/daemons/server-memory.ts';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';
 import { command as ownCommand, eventually, ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { KeyValueEndpoint } from '../load/key-value-client.ts';
@@ -74,7 +74,7 @@ const started = async (setup: ServerSetup, servers = 3): Promise<RunningFuturest
     command,
     serverCommand: command,
     settings: { gateway: { workers } },
-    env: serverMallocVariables,
+    env: serverMemoryVariables,
   });
   await cluster.someLeader();
   return runningFuturestore(cluster, setup);

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
+import { serverMemoryVariables } from '../../src/cli/daemons/server-memory.ts';
 import type { Client } from '../../src/client/index.ts';
 import { limits, type Operation } from '../../src/protocol/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
@@ -42,7 +42,7 @@ export class Site implements AsyncDisposable {
 
   static async start(build: string, scale: number): Promise<Site> {
     const command = commandOf(build);
-    const options = { servers: 1, command, serverCommand: command, env: serverMallocVariables };
+    const options = { servers: 1, command, serverCommand: command, env: serverMemoryVariables };
     const cluster = await ProcessCluster.start(options);
     return new Site(build, scale, cluster, await cluster.connect());
   }

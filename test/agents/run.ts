@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { createAuthority } from '../../src/lib/issuing/index.ts';
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
+import { serverMemoryVariables } from '../../src/cli/daemons/server-memory.ts';
 import type { Client } from '../../src/client/index.ts';
 import { applyPolicies } from '../support/apply-policies.ts';
 import { machineMs } from '../support/light-client.ts';
@@ -402,7 +402,7 @@ const timed = async (work: () => Promise<unknown>): Promise<number> => {
 
 /** As docs/guides/deployment.md wants it. */
 const startServer = (cluster: ProcessCluster, id: number): void => {
-  const variables = Object.entries(serverMallocVariables).map(([name, value]) => `${name}=${value}`);
+  const variables = Object.entries(serverMemoryVariables).map(([name, value]) => `${name}=${value}`);
   cluster.startServer(id, { prefix: ['env', ...variables] });
 };
 

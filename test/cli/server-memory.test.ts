@@ -25,7 +25,7 @@ test('small buffers come from blocks that malloc does not map to fresh pages', (
   try {
     serverMemory.useSmallBufferPool();
     const blocks = Array.from({ length: 100 }, () => Buffer.allocUnsafe(1024).buffer);
-    const threshold = Number(serverMemory.serverMallocVariables['MALLOC_MMAP_THRESHOLD_']);
+    const threshold = Number(serverMemory.serverMemoryVariables['MALLOC_MMAP_THRESHOLD_']);
     expect(blocks.at(-1)?.byteLength).toBeLessThan(threshold);
   } finally {
     Buffer.poolSize = before;

@@ -8,7 +8,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { serverSettings } from '../../src/cli/configuration/settings.ts';
-import { serverMallocVariables } from '../../src/cli/daemons/server-memory.ts';
+import { serverMemoryVariables } from '../../src/cli/daemons/server-memory.ts';
 import { gatewayLimits } from '../../src/store/gateway/index.ts';
 import { runCommand } from './support/command.ts';
 
@@ -104,8 +104,8 @@ describe('the unit of the server', () => {
     );
   });
 
-  test("sets malloc's variables, enough time for a clean stop, and enough open files", () => {
-    const variables = Object.entries(serverMallocVariables).map(([name, value]) => `${name}=${value}`);
+  test('sets the variables that save memory, enough time for a clean stop, and enough open files', () => {
+    const variables = Object.entries(serverMemoryVariables).map(([name, value]) => `${name}=${value}`);
     expect(given(unit, 'Environment')).toEqual(variables);
     expect(given(unit, 'ExecReload')).toEqual(['/bin/kill', '-HUP', '$MAINPID']);
     expect(v.getDefault(serverSettings.entries.stop_grace)).toBe('5s');

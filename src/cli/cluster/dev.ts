@@ -19,7 +19,7 @@ import { pastedCommands } from '../command/installation.ts';
 import { leaderOf, shellWord, Table } from '../command/output.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
 import { isRemovalLine } from '../daemons/logger.ts';
-import { serverMallocVariables } from '../daemons/server-memory.ts';
+import { serverMemoryVariables } from '../daemons/server-memory.ts';
 import { DevConsole } from './dev-console.ts';
 import { describeDemo, launchRelays, whenNodesReady, type RunningNode } from './dev-demo.ts';
 import { prepareDemo, type Demo } from './dev-nodes.ts';
@@ -131,7 +131,7 @@ export const launchServer = (
   const logFile = join(dirname(configuration.file), 'server.log');
   // Each suspension of a laptop leaves cluster time further behind.
   const args = ['server', '--config', configuration.file, '--catch-up-time'];
-  const process = machine.launch(args, { ...serverMallocVariables, ...variables }, logFile);
+  const process = machine.launch(args, { ...serverMemoryVariables, ...variables }, logFile);
   return { configuration, logFile, process };
 };
 

@@ -4,8 +4,7 @@ import { collectGarbage, setV8Flags } from '../../lib/garbage/index.ts';
 import { takeMemoryFrom } from '../../protocol/index.ts';
 
 /**
- * Environment variables for malloc, which save about 10 KiB for each agent. glibc reads them only when a process
- * starts.
+ * Environment variables for malloc and V8, which read them only when a process starts. Those for malloc save about 10 KiB for each agent.
  *
  * Node's TLS keeps two buffers for each connection, of 64 and 16 KiB, and a waiting agent uses little of them. By default, malloc reuses
  * pages that handshakes have touched, so even the unused parts occupy RAM. With these variables, an allocation above 20 KiB is mapped to
@@ -13,10 +12,13 @@ import { takeMemoryFrom } from '../../protocol/index.ts';
  *
  * The threshold must stay above the 17 KiB that OpenSSL allocates for each read, since mapping pages costs half as much as the read
  * itself. Linux allows a process 65,530 mappings, which is enough for one per connection.
+ *
+ * V8's young generation is two semi-spaces. Connecting agents make it grow to 64 MiB for each thread, and 16 MiB serve requests as fast.
  */
-export const serverMallocVariables: Readonly<Record<string, string>> = {
+export const serverMemoryVariables: Readonly<Record<string, string>> = {
   MALLOC_MMAP_THRESHOLD_: '20480',
   MALLOC_TOP_PAD_: '0',
+  NODE_OPTIONS: '--max-semi-space-size=8',
 };
 
 /**
