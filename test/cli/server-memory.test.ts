@@ -1,9 +1,10 @@
+import { execFileSync } from 'node:child_process';
 import { setImmediate } from 'node:timers/promises';
 import { GCProfiler } from 'node:v8';
 import { expect, test, vi } from 'vitest';
 import * as serverMemory from '../../src/cli/daemons/server-memory.ts';
 import { allocateLongLived, takeMemoryFrom } from '../../src/protocol/index.ts';
-import { importShipped } from '../support/shipped.ts';
+import { importShipped, shippedImport } from '../support/shipped.ts';
 
 const { collectGarbageOfLoading } = await importShipped<typeof serverMemory>('collectGarbageOfLoading');
 
@@ -30,6 +31,20 @@ test('small buffers come from blocks that malloc does not map to fresh pages', (
   } finally {
     Buffer.poolSize = before;
   }
+});
+
+test("the main thread's young generation is limited, and other threads keep their own limits", () => {
+  const limit = "process.getBuiltinModule('v8').getHeapStatistics().heap_size_limit / 2 ** 20";
+  const script = `${shippedImport('respectThreadLimits')}
+    import { Worker } from 'node:worker_threads';
+    respectThreadLimits();
+    console.log(${limit});
+    const resourceLimits = { maxYoungGenerationSizeMb: 12 };
+    new Worker("console.log(${limit})", { eval: true, execArgv: [], resourceLimits });`;
+  const args = ['--max-old-space-size=100', '--input-type=module', '--eval', script];
+  const env = { ...process.env, ...serverMemory.serverMemoryVariables };
+  // V8 counts three semi-spaces towards the limit.
+  expect(execFileSync(process.execPath, args, { env, encoding: 'utf8' })).toBe('124\n112\n');
 });
 
 test('a process that cannot measure its memory continues', () => {

@@ -33,6 +33,7 @@ import {
   disableIdleCollections,
   disableParallelScavenge,
   disablePretenuring,
+  respectThreadLimits,
   storeValuesInSharedBuffers,
   useSmallBufferPool,
   letHeapGrow,
@@ -160,6 +161,7 @@ const tuneMemoryManagement = (): void => {
   disableIdleCollections();
   storeValuesInSharedBuffers();
   useSmallBufferPool();
+  respectThreadLimits();
 };
 
 /** A fatal error ends the process at once. The exception is DATA_OUTDATED (the disk is an old copy), which asks for a clean stop. */

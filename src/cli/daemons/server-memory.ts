@@ -13,12 +13,17 @@ import { takeMemoryFrom } from '../../protocol/index.ts';
  * The threshold must stay above the 17 KiB that OpenSSL allocates for each read, since mapping pages costs half as much as the read
  * itself. Linux allows a process 65,530 mappings, which is enough for one per connection.
  *
- * V8's young generation is two semi-spaces. Connecting agents make it grow to 64 MiB for each thread, and 16 MiB serve requests as fast.
+ * V8's young generation is two semi-spaces. Connecting agents make it grow to 64 MiB, and 16 MiB serve requests as fast.
  */
 export const serverMemoryVariables: Readonly<Record<string, string>> = {
   MALLOC_MMAP_THRESHOLD_: '20480',
   MALLOC_TOP_PAD_: '0',
   NODE_OPTIONS: '--max-semi-space-size=8',
+};
+
+/** Keeps the size above to the main thread. It would otherwise override the smaller sizes that other threads ask for. */
+export const respectThreadLimits = (): void => {
+  setV8Flags('serverThreadLimits');
 };
 
 /**

@@ -23,6 +23,8 @@ const flagsByPurpose = {
   serverNoPretenuring: ['--no-allocation-site-pretenuring'],
   /** Runs minor collections without helper threads. */
   serverSerialScavenge: ['--no-parallel-scavenge'],
+  /** Threads that start later take the size of their young generation from their `resourceLimits`. */
+  serverThreadLimits: ['--max-semi-space-size=0'],
   /** No full collections while idle. */
   serverNoIdleCollections: ['--memory-reducer-gc-count=0'],
   /** Optimises a function after about a third of the usual calls, and with Maglev, the faster compiler, after a seventh. */
