@@ -1,7 +1,7 @@
 /** Each node takes turns with `futurestore turn`, again and again, while an operator runs a plan that needs one of these turns, too. */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stringify } from 'yaml';
 import { seededRandom } from '../store/raft/support/random.ts';
@@ -26,6 +26,9 @@ const turnSizes = { one: 1, two: 2 } as const;
 const concurrency = 2;
 /** After the healing, each node and the operator must succeed once more within this time. A killed client's session lasts a minute. */
 const finishWithinMs = 300_000;
+
+const stopForHalfWayNode =
+  /^rolling (\S+) failed after .* would take other nodes out first: .* resume this run$/m;
 
 const groupOf = (name: string): WorkGroup =>
   name === 'one' || name === 'two'
@@ -130,12 +133,23 @@ export class NodeLoad {
         { ...stepOf('in_turn', 'one'), turn: 'one' },
       ];
       writeFileSync(file, stringify({ steps }));
-      const args = ['plan', 'run', file, '--profile', nodes.admin];
-      const isOk = await succeeds(nodes.spawn('plans', args));
+      const isOk = await this.#runPlan(file);
       if (isOk)
         for (const node of nodes.names)
           this.#succeeded.push(...['watched', rolling, 'one'].map((group) => workName({ group, node, id })));
       return isOk;
     });
+  }
+
+  /** Once a failed run has left a node half-way, each new run stops for it, until the operator resumes one. */
+  async #runPlan(file: string): Promise<boolean> {
+    const nodes = this.#nodes;
+    const plan = (...args: readonly string[]): Promise<boolean> =>
+      succeeds(nodes.spawn('plans', ['plan', ...args, '--profile', nodes.admin]));
+    const log = nodes.path('plans.log');
+    const { size } = statSync(log);
+    if (await plan('run', file)) return true;
+    const stoppedRun = stopForHalfWayNode.exec(readFileSync(log).subarray(size).toString())?.[1];
+    return stoppedRun !== undefined && plan('resume', stoppedRun);
   }
 }
