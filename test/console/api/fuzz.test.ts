@@ -120,13 +120,17 @@ test('the document is valid OpenAPI', async () => {
 
 test('a request that fits the document gets a documented response, and causes no error', async () => {
   const statuses = new Set<number>();
-  // The played node sends no output, so each such request would wait for its timeout.
+  const fetchedLogs = new Set<string>();
+  // The played node sends no output, so each request for it waits for its timeout. That is why each run's log is fetched only once.
   for (const operation of api.operations.filter(({ operationId }) => operationId !== 'getOutput'))
     await fc.assert(
       fc.property(requestsOf(operation), async (parts) => {
+        const isLog = operation.operationId === 'getRunLog';
+        if (isLog && fetchedLogs.has(JSON.stringify(parts))) return;
         const { status, text } = await send(operation, parts);
         statuses.add(status);
         expect(status, `${operation.operationId}: ${text}`).toBeLessThan(500);
+        if (isLog) fetchedLogs.add(JSON.stringify(parts));
       }),
       { numRuns, examples: simplestOf(operation).map((parts) => [parts]) },
     );
