@@ -5,11 +5,12 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { planTexts, startPlan } from '../../../src/orchestration/operations/index.ts';
 import { shortOrLong } from '../../support/length.ts';
 import { Api, type JsonSchema, type Operation } from '../support/api.ts';
+import { runRelay } from '../support/relay.ts';
 import { Rig } from '../support/rig.ts';
 import type { Visitor } from '../support/visitor.ts';
 
 const plan =
-  'parameters: { web1: { type: Boolean, default: false } }\nsteps: [{ name: web, targets: web1, apply: shop }]';
+  'parameters: { web1: { type: Boolean, default: false } }\nsteps: [{ name: web, targets: web1, command: echo shop }]';
 
 let rig: Rig;
 let api: Api;
@@ -19,7 +20,8 @@ const names = ['deploy', 'web1', 'web'];
 
 beforeAll(async () => {
   rig = await Rig.start();
-  await rig.node('web1');
+  // A real relay, because requests for output would wait for a played node until their timeout.
+  await runRelay(rig, 'web1');
   await rig.publish('deploy', plan);
   visitor = await rig.login('dora', ['developers', 'release-managers', 'staff']);
   api = await Api.of(visitor);
@@ -120,17 +122,12 @@ test('the document is valid OpenAPI', async () => {
 
 test('a request that fits the document gets a documented response, and causes no error', async () => {
   const statuses = new Set<number>();
-  const fetchedLogs = new Set<string>();
-  // The played node sends no output, so each request for it waits for its timeout. That is why each run's log is fetched only once.
-  for (const operation of api.operations.filter(({ operationId }) => operationId !== 'getOutput'))
+  for (const operation of api.operations)
     await fc.assert(
       fc.property(requestsOf(operation), async (parts) => {
-        const isLog = operation.operationId === 'getRunLog';
-        if (isLog && fetchedLogs.has(JSON.stringify(parts))) return;
         const { status, text } = await send(operation, parts);
         statuses.add(status);
         expect(status, `${operation.operationId}: ${text}`).toBeLessThan(500);
-        if (isLog) fetchedLogs.add(JSON.stringify(parts));
       }),
       { numRuns, examples: simplestOf(operation).map((parts) => [parts]) },
     );
