@@ -17,7 +17,18 @@ import {
 import { unchangedState } from './unstarted-targets.ts';
 import * as words from './words.ts';
 
-export type StatesOf = (facts: StateFacts, steps: readonly PreparedStep[]) => readonly StepState[];
+/** Why the steps inside a loop leave out the node: a step above the loop has tolerated its failure. */
+export type WhyLeftOut = (node: string) => string | undefined;
+
+export interface IterationContext {
+  readonly whyLeftOut: WhyLeftOut;
+  /** It may learn about the steps above the loop only from its arguments, because the cache records only those. */
+  readonly statesOf: (
+    facts: StateFacts,
+    steps: readonly PreparedStep[],
+    whyLeftOut: WhyLeftOut,
+  ) => readonly StepState[];
+}
 
 export interface IterationState {
   readonly steps: readonly StepState[];
@@ -35,13 +46,15 @@ interface FinishedIteration {
   readonly state: IterationState;
   /** The orders that were looked up to derive the state, and what was found. */
   readonly orders: readonly (readonly [string, OrderFacts | undefined])[];
+  /** The same for `whyLeftOut`. */
+  readonly leftOut: readonly (readonly [string, string | undefined])[];
   readonly otherFacts: string;
 }
 
 /** Deriving thousands of finished steps again for each order would make a loop's cost quadratic. */
 const finishedIterations = new WeakMap<PreparedIteration, FinishedIteration>();
 
-/** All that the state of a finished iteration depends on, apart from orders. */
+/** All that the state of a finished iteration depends on, apart from those lookups. */
 const otherFactsOf = ({ stop, approvals, rerunWaits }: StateFacts, { steps }: PreparedIteration): string => {
   let text = stop?.outcome ?? '';
   for (const { step } of steps)
@@ -53,13 +66,14 @@ const otherFactsOf = ({ stop, approvals, rerunWaits }: StateFacts, { steps }: Pr
 export const iterationState = (
   facts: StateFacts,
   iteration: PreparedIteration,
-  statesOf: StatesOf,
+  { statesOf, whyLeftOut }: IterationContext,
 ): IterationState => {
   const finished = finishedIterations.get(iteration);
   const otherFacts = otherFactsOf(facts, iteration);
   if (
     finished?.otherFacts === otherFacts &&
-    finished.orders.every(([key, order]) => facts.orders.get(key) === order)
+    finished.orders.every(([key, order]) => facts.orders.get(key) === order) &&
+    finished.leftOut.every(([node, reason]) => whyLeftOut(node) === reason)
   )
     return finished.state;
 
@@ -69,8 +83,11 @@ export const iterationState = (
     orders.set(key, order);
     return order;
   };
+  const leftOut = new Map<string, string | undefined>();
   // The window decides only whether a node enters the loop.
-  const steps = statesOf({ ...facts, window: undefined, orders: { get } }, iteration.steps);
+  const steps = statesOf({ ...facts, window: undefined, orders: { get } }, iteration.steps, (node) =>
+    leftOut.getOrInsertComputed(node, whyLeftOut),
+  );
   const found = [...orders.values()].filter((order) => order !== undefined);
   const state: IterationState = {
     steps,
@@ -80,7 +97,7 @@ export const iterationState = (
     hasFailed: steps.some(isCertainToFail),
   };
   if (state.target.outcome !== undefined) {
-    finishedIterations.set(iteration, { state, orders: [...orders], otherFacts });
+    finishedIterations.set(iteration, { state, orders: [...orders], leftOut: [...leftOut], otherFacts });
     idleIterations.delete(iteration);
   }
   return state;

@@ -9,7 +9,7 @@ import assert from 'node:assert/strict';
 import { stopOfLoop } from './cleanups.ts';
 import type { StateFacts } from './facts.ts';
 import { passedOverNodes, type PassedOver } from './passed-over.ts';
-import { iterationState, idleSteps, type IterationState, type StatesOf } from './iteration-state.ts';
+import { iterationState, idleSteps, type IterationContext, type IterationState } from './iteration-state.ts';
 import type { PreparedIteration, PreparedStep } from './prepared-run.ts';
 import { admissionOf } from './rules.ts';
 import { concurrencyOf } from '../model/index.ts';
@@ -24,13 +24,12 @@ import {
   waitingState,
 } from './unstarted-targets.ts';
 
-interface LoopContext {
+interface LoopContext extends IterationContext {
   /** The state of all nodes, if the earlier steps keep the whole loop from starting. */
   readonly stateAtGate: TargetState | undefined;
   /** The node's state if it cannot start, for example because an earlier step has tolerated its failure. */
   readonly stateOfNode: (node: string) => TargetState | undefined;
   readonly earlier: ReadonlyMap<string, StepState>;
-  readonly statesOf: StatesOf;
 }
 
 type Progress = Pick<StepState, 'targets' | 'hasStarted' | 'hasQueue' | 'outcome' | 'reason' | 'loop'>;
@@ -68,8 +67,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
     // A node stops further ones as soon as it is certain to fail, although its rollback or cleanup may still be running.
     if (state.hasFailed) counts.failed += 1;
   };
-  const stateOf = (iteration: PreparedIteration): IterationState =>
-    iterationState(facts, iteration, context.statesOf);
+  const stateOf = (iteration: PreparedIteration): IterationState => iterationState(facts, iteration, context);
 
   const queue: PreparedIteration[] = [];
   const passedOver: PassedOver[] = [];
@@ -129,7 +127,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   ): IterationState | undefined => {
     if (stop === undefined && facts.window === undefined) return undefined;
     if (admissionOf(step, { ...counts, running }).kind !== 'now') return undefined;
-    const state = iterationState({ ...facts, stop: undefined }, iteration, context.statesOf);
+    const state = iterationState({ ...facts, stop: undefined }, iteration, context);
     return state.target.outcome === undefined ? undefined : state;
   };
   let blockedState: TargetState | undefined;

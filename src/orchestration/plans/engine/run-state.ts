@@ -18,7 +18,7 @@ import {
 import { tallyText } from './tally.ts';
 import { queueStop, stoppedBy, wasKeptBackByQueue, whySubPlanNeverStarted } from './cleanups.ts';
 import type { RunFacts, StateFacts, Stop } from './facts.ts';
-import type { StatesOf } from './iteration-state.ts';
+import type { WhyLeftOut } from './iteration-state.ts';
 import { excludedLoop, loopProgress } from './loop-progress.ts';
 import { fateInExcludedLoop } from './passed-over.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
@@ -95,11 +95,15 @@ export const runStateOf = (facts: StateFacts): RunState => {
   };
 };
 
-/** Takes the steps outside all loops, or those of one iteration with the gates of their `loop`. */
-const statesOf = (facts: StateFacts, steps: readonly PreparedStep[], loop?: Gates): readonly StepState[] => {
+/** Takes the steps outside all loops, or those of one iteration with the nodes that their loop leaves out. */
+const statesOf = (
+  facts: StateFacts,
+  steps: readonly PreparedStep[],
+  leftOutByLoop?: WhyLeftOut,
+): readonly StepState[] => {
   const earlier = new Map<string, StepState>();
   for (const prepared of steps) {
-    const state = stepStateOf(facts, prepared, earlier, loop);
+    const state = stepStateOf(facts, prepared, earlier, leftOutByLoop);
     earlier.set(
       prepared.step.name,
       facts.stop === undefined ? state : stoppedBy(facts.stop, prepared, state),
@@ -112,7 +116,7 @@ const stepStateOf = (
   facts: StateFacts,
   prepared: PreparedStep,
   earlier: ReadonlyMap<string, StepState>,
-  loop: Gates | undefined,
+  leftOutByLoop: WhyLeftOut | undefined,
 ): StepState => {
   const { step, isSkipped, withheldBy } = prepared;
   const needs = resolveNeeds(prepared, earlier);
@@ -136,10 +140,9 @@ const stepStateOf = (
       : cleanupGate(facts, step, needs),
     needs,
     queueGates(facts, step),
-    loop,
+    leftOutByLoop,
   );
-  const statesInside: StatesOf = (innerFacts, steps) =>
-    statesOf(innerFacts, steps, step.leavesOutFailed === true ? gates : undefined);
+  const whyLeftOut: WhyLeftOut = (node) => leftOutState(step, gates, node)?.reason;
   const state = { step, needs, isExcluded: false, withheldBy, mayBeExcluded: inclusion.kind === 'unknown' };
   if (inclusion.kind === 'out') {
     const { condition } = inclusion;
@@ -150,7 +153,7 @@ const stepStateOf = (
     const fate = isLoop(step) && !hasFailed() ? fateInExcludedLoop(prepared, earlier) : undefined;
     if (fate === undefined) return excluded(reason, optionBehind(condition, earlier));
     const stateAtGate = stateAt(gates.of()) ?? (fate === 'undecided' ? waitingState(reason) : undefined);
-    const context = { stateAtGate, stateOfNode: () => skippedState(reason), earlier, statesOf: statesInside };
+    const context = { stateAtGate, stateOfNode: () => skippedState(reason), earlier, statesOf, whyLeftOut };
     return { ...state, mayBeExcluded: stateAtGate !== undefined, ...loopProgress(facts, prepared, context) };
   }
   const earlierTargets: EarlierTargets = (name) => earlier.get(name);
@@ -171,7 +174,8 @@ const stepStateOf = (
       stateAtGate: stateAt(gates.of()),
       stateOfNode,
       earlier,
-      statesOf: statesInside,
+      statesOf,
+      whyLeftOut,
     }),
   };
 };
@@ -195,8 +199,8 @@ const stateAt = (gate: Gate): TargetState | undefined => {
 
 /** The state of a node without which a required step has succeeded, if the step leaves such nodes out. */
 const leftOutState = ({ leavesOutFailed }: Step, gates: Gates, node: string): TargetState | undefined => {
-  const gate = leavesOutFailed === true ? gates.afterTolerated(node) : open;
-  return gate.kind === 'closed' ? { ...skippedState(gate.reason), isLeftOut: true } : undefined;
+  const reason = leavesOutFailed === true ? gates.whyLeftOut(node) : undefined;
+  return reason === undefined ? undefined : { ...skippedState(reason), isLeftOut: true };
 };
 
 /** Looks up the needed steps, and replaces each excluded one with its own needs. */
@@ -303,15 +307,15 @@ class Gates {
   readonly #condition: Gate;
   readonly #needs: readonly GatesOfNeed[];
   readonly #queue: (node: string) => Gate;
-  readonly #loop: Gates | undefined;
+  readonly #leftOutByLoop: WhyLeftOut | undefined;
 
   constructor(
     condition: Gate,
     needs: readonly ResolvedNeed[],
     queue: (node: string) => Gate,
-    loop: Gates | undefined,
+    leftOutByLoop: WhyLeftOut | undefined,
   ) {
-    this.#loop = loop;
+    this.#leftOutByLoop = leftOutByLoop;
     this.#queue = queue;
     this.#condition = condition;
     this.#needs = needs.map((need) => ({
@@ -335,11 +339,11 @@ class Gates {
     return combined;
   }
 
-  /** Closed if the whole step may start, but a step that it or its loop requires has succeeded without this node. */
-  afterTolerated(node: string): Gate {
-    if (this.of().kind !== 'open') return open;
+  /** Set if the whole step may start, but a step that it or its loop requires has succeeded without this node. */
+  whyLeftOut(node: string): string | undefined {
+    if (this.of().kind !== 'open') return undefined;
     const gate = this.of(node);
-    return gate.kind === 'closed' ? gate : (this.#loop?.afterTolerated(node) ?? open);
+    return gate.kind === 'closed' ? gate.reason : this.#leftOutByLoop?.(node);
   }
 
   /** The queue's gate comes last, so that a waiting run still skips what a failure or a refusal rules out. */
