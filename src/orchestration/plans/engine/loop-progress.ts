@@ -67,7 +67,13 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
     // A node stops further ones as soon as it is certain to fail, although its rollback or cleanup may still be running.
     if (state.hasFailed) counts.failed += 1;
   };
-  const stateOf = (iteration: PreparedIteration): IterationState => iterationState(facts, iteration, context);
+  /** All iterations ask about the same few nodes, such as balancers. */
+  const reasons = new Map<string, string | undefined>();
+  const shared: IterationContext = {
+    statesOf: context.statesOf,
+    whyLeftOut: (node) => reasons.getOrInsertComputed(node, context.whyLeftOut),
+  };
+  const stateOf = (iteration: PreparedIteration): IterationState => iterationState(facts, iteration, shared);
 
   const queue: PreparedIteration[] = [];
   const passedOver: PassedOver[] = [];
@@ -127,7 +133,7 @@ export const loopProgress = (facts: StateFacts, prepared: PreparedStep, context:
   ): IterationState | undefined => {
     if (stop === undefined && facts.window === undefined) return undefined;
     if (admissionOf(step, { ...counts, running }).kind !== 'now') return undefined;
-    const state = iterationState({ ...facts, stop: undefined }, iteration, context);
+    const state = iterationState({ ...facts, stop: undefined }, iteration, shared);
     return state.target.outcome === undefined ? undefined : state;
   };
   let blockedState: TargetState | undefined;
