@@ -1,17 +1,32 @@
 /** Damages files of a stopped server. Only synced data that the server needs is hit, so it must notice the damage. */
-import { openSync, closeSync, readdirSync, readSync, statSync, truncateSync, writeSync } from 'node:fs';
+import { openSync, closeSync, readdirSync, readFileSync, readSync, truncateSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import {
+  footerBytes,
+  manifestNamedIn,
+  SyncedMark,
+  tableName,
+  tablesIn,
+} from '../../src/lib/leveldb/index.ts';
+import type { LiveTable } from '../../src/lib/leveldb/index.ts';
+import { batchKey, batchPrefix } from '../../src/store/disk/keyspaces.ts';
 
 export interface Damage {
   readonly file: string;
   readonly what: string;
 }
 
-/** LevelDB writes its log in blocks. The last bytes of a block may be padding, and damage to that goes unnoticed. */
+interface Log {
+  readonly file: string;
+  readonly bytes: number;
+  /** Offsets within the batches that the synced mark counts. */
+  readonly counted: readonly number[];
+}
+
+/** LevelDB writes its log in blocks. It drops a damaged record together with the rest of its block. */
 const logBlockBytes = 32 * 1024;
-const logHeaderBytes = 7;
-/** A shorter log may not have been synced yet. */
-const logBytesMin = 4 * logBlockBytes;
+/** In a log of several blocks, a flipped bit leaves a gap between batches. */
+const countedBytesMin = 4 * logBlockBytes;
 
 const flip = (path: string, at: number, bit: number): void => {
   const file = openSync(path, 'r+');
@@ -22,51 +37,62 @@ const flip = (path: string, at: number, bit: number): void => {
   closeSync(file);
 };
 
-/** The latest log. The content of older ones may already be in a table, so that they are no longer needed. */
-const lastLog = (directory: string): string | undefined =>
-  readdirSync(directory)
+/**
+ * The latest log, if the synced mark counts one of its batches. The content of older logs may already be in a table.
+ *
+ * The size does not tell what is counted: megabytes can be a snapshot that is not synced yet, or the entries with which the server has
+ * caught up in its last 0.1 s.
+ */
+const countedLog = (directory: string): Log | undefined => {
+  const mark = new SyncedMark(directory).numberAtStartup;
+  const file = readdirSync(directory)
     .filter((name) => /^\d+\.log$/.test(name))
     .sort()
     .at(-1);
-
-/** Any table except the latest, which may not be in the manifest yet. */
-const someTable = (directory: string, random: () => number): string | undefined => {
-  const tables = readdirSync(directory)
-    .filter((name) => /^\d+\.ldb$/.test(name))
-    .sort()
-    .slice(0, -1);
-  return tables[Math.floor(random() * tables.length)];
+  if (mark === undefined || file === undefined) return undefined;
+  const content = readFileSync(join(directory, file), 'latin1');
+  // A batch has its own key and the previous one, so the marked batch's key is also in a batch that is not counted.
+  const markedKey = batchKey('writes', mark);
+  const counted = content
+    .matchAll(new RegExp(`${batchPrefix('writes')}\\d+`, 'g'))
+    // The end of a block can split a key.
+    .filter(([key]) => key.length === markedKey.length && key < markedKey)
+    .map(({ index }) => index)
+    .toArray();
+  return counted.length === 0 ? undefined : { file, bytes: content.length, counted };
 };
 
-/** Whether the log is so long that at least half of it has been synced. */
-export const isWorthDamage = (directory: string): boolean => {
-  const log = lastLog(directory);
-  return log !== undefined && statSync(join(directory, log)).size >= logBytesMin;
+/** The tables in the manifest. A compaction that was interrupted leaves others. */
+const liveTables = (directory: string): readonly LiveTable[] => {
+  const read = (name: string): Buffer => readFileSync(join(directory, name));
+  const refuse = (what: string): Error => new Error(`before any damage, a file in ${directory} ${what}`);
+  return tablesIn(read(manifestNamedIn(read('CURRENT'), refuse)), refuse);
 };
+
+export const isWorthDamage = (directory: string): boolean =>
+  (countedLog(directory)?.counted.at(-1) ?? 0) >= countedBytesMin;
 
 /** Returns undefined if there is not enough data on this disk yet. */
 export const damageSomething = (directory: string, random: () => number): Damage | undefined => {
-  const log = lastLog(directory);
-  const table = someTable(directory, random);
-  const file = table !== undefined && random() < 0.5 ? table : log;
-  if (file === undefined) return undefined;
-  const path = join(directory, file);
-  const bytes = statSync(path).size;
-  const cut = random() < 0.5;
-  if (file === log) {
-    if (bytes < logBytesMin) return undefined;
-    if (cut) {
-      truncateSync(path, Math.floor(bytes / 2));
-      return { file, what: `cut from ${bytes} to half its bytes` };
+  const below = (count: number): number => Math.floor(random() * count);
+  const hit = (file: string, bytes: number, cutAt: number, flipAt: number): Damage => {
+    const path = join(directory, file);
+    if (random() < 0.5) {
+      truncateSync(path, cutAt);
+      return { file, what: `cut at byte ${cutAt} of ${bytes}` };
     }
-    const blocks = Math.floor(bytes / 2 / logBlockBytes);
-    const block = Math.floor(random() * blocks);
-    const at = block * logBlockBytes + Math.floor(random() * (logBlockBytes - logHeaderBytes));
-    flip(path, at, Math.floor(random() * 8));
-    return { file, what: `a bit flipped at byte ${at} of ${bytes}` };
+    flip(path, flipAt, below(8));
+    return { file, what: `a bit flipped at byte ${flipAt} of ${bytes}` };
+  };
+  const tables = liveTables(directory);
+  const table = tables[below(tables.length)];
+  if (table !== undefined && random() < 0.5) {
+    const file = tableName(table.number, new Set(readdirSync(directory)));
+    // Most of the footer is padding, which nothing reads.
+    return hit(file, table.bytes, below(table.bytes), below(table.bytes - footerBytes));
   }
-  const at = Math.floor(random() * bytes);
-  if (cut) truncateSync(path, at);
-  else flip(path, at, Math.floor(random() * 8));
-  return { file, what: `${cut ? 'cut' : 'a bit flipped'} at byte ${at} of ${bytes}` };
+  const log = countedLog(directory);
+  const at = log?.counted[below(log.counted.length)];
+  if (log === undefined || at === undefined) return undefined;
+  return hit(log.file, log.bytes, at, at - below((at % logBlockBytes) + 1));
 };
