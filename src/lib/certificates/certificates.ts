@@ -1,5 +1,6 @@
 /** What OpenSSL reports about a certificate, in the forms that the rest of the program uses. */
 import { X509Certificate } from 'node:crypto';
+import process from 'node:process';
 import type { SecureContextOptions } from 'node:tls';
 
 const certificatePattern = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
@@ -14,7 +15,11 @@ export const certificatesIn = (pem: string): readonly X509Certificate[] =>
 export const commonNamesOf = (
   certificate: X509Certificate,
   part: 'subject' | 'issuer' = 'subject',
-): readonly string[] => [certificate.toLegacyObject()[part]?.CN ?? []].flat();
+): readonly string[] => {
+  // If `toLegacyObject` is the first to load TLS, Node.js 26 leaves `tls.createSecureContext` undefined, and every connection fails.
+  process.getBuiltinModule('node:tls');
+  return [certificate.toLegacyObject()[part]?.CN ?? []].flat();
+};
 
 /** Lower-case hex without leading zeros. Some CAs issue negative numbers, which start with a minus sign. */
 export const serialOf = ({ serialNumber }: X509Certificate): string =>
