@@ -76,6 +76,29 @@ const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, S
   return implied;
 };
 
+/** A need for 'ok' also covers one for 'ended'. */
+const covers = (needs: Needs, name: string, kind: NeedKind): boolean =>
+  needs.get(name) === kind || needs.get(name) === 'ok';
+
+/**
+ * The implied needs that may be omitted. If a needed step is excluded from a run, its own needs take its place, and the steps in between
+ * may wait for only some of their targets. So those must be listed in `needs`, or be dispensable too.
+ */
+const dispensableOf = (implied: Needs, needs: Needs, earlier: ReadonlyMap<string, Step>): Needs => {
+  const dispensable = new Map<string, NeedKind>();
+  const isMet = (name: string, kind: NeedKind): boolean =>
+    covers(needs, name, kind) || covers(dispensable, name, kind);
+  for (const dependency of earlier.values()) {
+    const kind = implied.get(dependency.name);
+    if (kind === undefined) continue;
+    const inherited = needsOf(dependency);
+    if (!inherited.every(({ step }) => isMet(step, 'ended'))) continue;
+    const coversSuccess = inherited.every(({ step, ok }) => !ok || isMet(step, 'ok'));
+    dispensable.set(dependency.name, coversSuccess ? kind : 'ended');
+  }
+  return dispensable;
+};
+
 /** Removes implied needs, and splits the rest into `require` (must have succeeded) and `after` (must have finished). */
 export const minimalNeeds = (
   needs: Needs,
@@ -87,11 +110,9 @@ export const minimalNeeds = (
   const valueSources = new Set([...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step));
   // A cleanup waits for its needs to end, and a step that has failed or was skipped has not waited for its own.
   const implied = step.always === true ? new Map<string, NeedKind>() : impliedBy(needs, step, earlier);
-  const isRedundant = (name: string, kind: NeedKind): boolean => {
-    if (valueSources.has(name)) return false;
-    // An implied 'ok' also covers a need for 'ended'.
-    return implied.get(name) === kind || implied.get(name) === 'ok';
-  };
+  const dispensable = dispensableOf(implied, needs, earlier);
+  const isRedundant = (name: string, kind: NeedKind): boolean =>
+    !valueSources.has(name) && covers(dispensable, name, kind);
   const remainingNeeds = (kind: NeedKind): readonly string[] =>
     [...earlier.keys()].filter((name) => needs.get(name) === kind && !isRedundant(name, kind));
   return { require: remainingNeeds('ok'), after: remainingNeeds('ended') };

@@ -244,6 +244,28 @@ describe('a plan', () => {
     ]);
   });
 
+  describe.each([
+    ['skipped', [], ['gone']],
+    ['ruled out by its condition', ['when: probe.changed'], []],
+  ])('whose step requires one that is %s', (_how, condition, skip) => {
+    const main = [
+      step('probe', 'a'),
+      step('stop', 'b, c', 'require: []'),
+      step('gone', 'a', 'require: stop', ...condition),
+      step('next', 'c', 'require: gone'),
+      step('last', 'c', 'require: [gone, next]', 'wait_for_all: true'),
+    ];
+
+    test.each([
+      ['changed', 'last@c'],
+      ['failed', ''],
+    ] as const)('waits for all that this one required, until it has %s', (end, started) => {
+      const run = { ...runOf(filesWith({ main })), skip };
+      const ends = ['probe@a unchanged', 'stop@c changed', 'next@c changed', `stop@b ${end}`] as const;
+      expect(trace(run, ...ends).slice(2)).toEqual(['next@c', '', started]);
+    });
+  });
+
   test.each([[[]], [['tidy']]])(
     'passes a caught step once a failure has ruled it out (skipped: %j)',
     (skip) => {
