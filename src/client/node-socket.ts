@@ -48,6 +48,7 @@ export class NodeSocket implements ClientSocket {
     let opened = false;
     /** What ws has found in the current chunk, which it parses before the listener below runs. */
     let found: 'message' | 'uploaded part' | undefined;
+    let hasPong = false;
     socket.on('upgrade', (response) => {
       this.#stream = response.socket;
     });
@@ -56,12 +57,15 @@ export class NodeSocket implements ClientSocket {
       // Pings, pongs, and each part of a message that takes long to arrive.
       this.#stream?.on('data', ({ length }: Buffer) => {
         const isPart = found === undefined ? length >= partBytesMin : found === 'uploaded part';
+        const pong = hasPong ? 'pong' : undefined;
         found = undefined;
-        handlers.onActivity(isPart);
+        hasPong = false;
+        handlers.onActivity(isPart ? 'part' : pong);
       });
       handlers.onOpen();
     });
     socket.on('pong', (data) => {
+      hasPong = true;
       if (data.equals(uploadMark)) found ??= 'uploaded part';
     });
     socket.on('message', (data, binary) => {

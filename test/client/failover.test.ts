@@ -143,6 +143,40 @@ describe('a client that a balancer returns to the server that has sent it away',
   );
 });
 
+describe('a suspected server that sends its heartbeat', () => {
+  /** Returns how long the client waits after the last sign of life before it looks for another server again. */
+  const quietMsAfter = async (follow?: { readonly afterMs: number; readonly activity?: 'pong' }) => {
+    const { world, client, a } = cluster('a');
+    await world.advance(1_000);
+    const old = a.connection;
+    a.frozen = true;
+    watch(client.get('k'));
+    await world.advance(4_000);
+    expect(world.dials.length).toBeGreaterThan(1);
+    old.showLife();
+    old.showLife();
+    if (follow !== undefined) {
+      await world.advance(follow.afterMs);
+      old.showLife(follow.activity);
+    }
+    const dials = world.dials.length;
+    let quietMs = 0;
+    for (; world.dials.length === dials && quietMs < 20_000; quietMs += 100) await world.advance(100);
+    return quietMs;
+  };
+
+  test('gets no more time for that, because it may hear nothing', async () => {
+    expect(await quietMsAfter()).toBeLessThanOrEqual(2_600);
+  });
+
+  test.each([
+    ['answers the ping', { afterMs: 1, activity: 'pong' }],
+    ['keeps pinging, as a busy server does', { afterMs: 900 }],
+  ] as const)('gets more time if it %s', async (_what, follow) => {
+    expect(await quietMsAfter(follow)).toBeGreaterThan(6_000);
+  });
+});
+
 describe('a server that falls silent in the middle of a large message', () => {
   const silentAfter = async (transferMs: number) => {
     const made = cluster();
@@ -152,7 +186,7 @@ describe('a server that falls silent in the middle of a large message', () => {
     watch(client.get('large'));
     for (let part = 0; part <= 60; part += 1) {
       await world.advance(transferMs / 60);
-      a.connection.showLife(true);
+      a.connection.showLife('part');
     }
     a.frozen = true;
     return made;

@@ -17,7 +17,7 @@ async function connected() {
     {
       onOpen: () => events.emit('open'),
       onMessage: (bytes) => events.emit('message', bytes),
-      onActivity: (isPart) => events.emit('activity', isPart),
+      onActivity: (activity) => events.emit('activity', activity),
       onDrain: () => undefined,
       onClose: () => undefined,
     },
@@ -70,13 +70,13 @@ test('a part of a message is a sign of life', async () => {
 
 test('tells the parts of large messages in both directions from heartbeats and whole messages', async () => {
   const { socket, events, peer } = await connected();
-  const isPart = async (action: () => void): Promise<unknown> => {
+  const activityOf = async (action: () => void): Promise<unknown> => {
     action();
     return (await once(events, 'activity'))[0];
   };
-  expect(await isPart(() => peer.ping())).toBe(false);
-  expect(await isPart(() => socket.ping())).toBe(false);
-  expect(await isPart(() => peer.send(Buffer.alloc(8192), { fin: false }))).toBe(true);
-  expect(await isPart(() => peer.send(Buffer.alloc(8192), { fin: true }))).toBe(false);
-  expect(await isPart(() => socket.send(Buffer.alloc(40_000)))).toBe(true);
+  expect(await activityOf(() => peer.ping())).toBeUndefined();
+  expect(await activityOf(() => socket.ping())).toBe('pong');
+  expect(await activityOf(() => peer.send(Buffer.alloc(8192), { fin: false }))).toBe('part');
+  expect(await activityOf(() => peer.send(Buffer.alloc(8192), { fin: true }))).toBeUndefined();
+  expect(await activityOf(() => socket.send(Buffer.alloc(40_000)))).toBe('part');
 });

@@ -125,7 +125,7 @@ export class Wire {
         Math.max(this[last], this.network.time.nowMs) + (1000 * Math.min(left, partBytes)) / bytesPerSecond;
       if (left <= partBytes) return;
       if (isUpload) this.clientEnd.ping();
-      else this.toClient(() => this.clientOver || this.handlers.onActivity(true));
+      else this.toClient(() => this.clientOver || this.handlers.onActivity('part'));
     }
   }
 
@@ -275,7 +275,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     this.#ping?.();
     const leave = (): void =>
       wire.toClient(() => {
-        if (!wire.clientOver) wire.handlers.onActivity();
+        if (!wire.clientOver) wire.handlers.onActivity('pong');
       });
     this.#buffer.give({ bytes: 0, leave });
   }

@@ -29,6 +29,9 @@ export interface SocketFailure {
   readonly retryAfterMs?: number | undefined;
 }
 
+/** `part`: a large message has made progress, in either direction. `pong`: the server has answered a ping. */
+export type Activity = 'part' | 'pong';
+
 /** No handler is called before `openSocket` has returned, or after `onClose`. */
 export interface SocketHandlers {
   onOpen(): void;
@@ -36,9 +39,9 @@ export interface SocketHandlers {
   onMessage(bytes: Uint8Array, binary: boolean): void;
   /**
    * A sign of life: the host has accepted the connection, the TLS handshake is done, or a ping or pong has arrived. It is also called
-   * repeatedly while a large message makes progress, in either direction, and then with `isPartOfMessage`.
+   * repeatedly while a large message makes progress.
    */
-  onActivity(isPartOfMessage?: boolean): void;
+  onActivity(activity?: Activity): void;
   /** The socket has sent enough of its buffer to take more. */
   onDrain(): void;
   /** Called exactly once, when the socket is closed or could not be opened. */

@@ -4,6 +4,7 @@
  */
 export { reportBackgroundError } from './background-errors.ts';
 export type {
+  Activity,
   ClientEnvironment,
   ClientLogger,
   ClientSocket,

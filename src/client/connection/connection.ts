@@ -314,8 +314,8 @@ export class Connection {
       onMessage: (bytes, binary) => {
         this.#received(link, bytes, binary);
       },
-      onActivity: (isPartOfMessage) => {
-        if (link.isWelcomeReceived) this.#silence.heard(link, isPartOfMessage);
+      onActivity: (activity) => {
+        if (link.isWelcomeReceived) this.#silence.heard(link, activity);
         else this.#dispatch({ kind: 'reached', link: id });
       },
       onDrain: () => {

@@ -10,7 +10,7 @@
  */
 import { strict as assert } from 'node:assert';
 import { connectionTimes } from '../../protocol/index.ts';
-import type { ClientEnvironment, Timers } from '../base/index.ts';
+import type { Activity, ClientEnvironment, Timers } from '../base/index.ts';
 import type { Link } from './link.ts';
 import { CallbackTimer } from '../base/index.ts';
 
@@ -25,6 +25,8 @@ const patienceMsMax = 20_000;
 const patienceHalfLifeMs = 30_000;
 /** If a new connection falls silent this soon, the link is probably too narrow for what the client resends. */
 const youngLinkMs = 2_000;
+/** The frames of one heartbeat arrive within this time. */
+const heartbeatSpreadMs = 500;
 /** A busy process can be this late without a pause. */
 const pauseMsMin = 2_000;
 assert(2 * idleQuietMs > pingEveryMs, "an idle client must add only one ping to each of the server's");
@@ -52,6 +54,8 @@ interface Watched {
   alarm?: { readonly atMs: number; readonly wallAheadMs: number };
   /** When a pause was noticed, unless the server has been heard since. */
   pausedAtMs?: number | undefined;
+  /** The first sign of life after a ping, and how long it took, until it is known to be more than a heartbeat. */
+  reply?: { readonly atMs: number; readonly tookMs: number } | undefined;
   /** The ping since which nothing has arrived. */
   ping: { readonly atMs: number; readonly patienceMs: number; isOverdue: boolean } | undefined;
 }
@@ -138,18 +142,18 @@ export class SilenceWatch {
     this.#arm(watched);
   }
 
-  heard(link: Link, isPartOfMessage = false): void {
+  heard(link: Link, activity?: Activity): void {
     const watched = this.#watched;
     if (watched?.link !== link) return;
     watched.heardAtMs = this.#environment.now();
     // What arrives right after a pause may have been sent long before.
     if (watched.heardAtMs - (watched.pausedAtMs ?? Infinity) >= patienceMsMin) watched.pausedAtMs = undefined;
     watched.hasSentLast = false;
-    if (isPartOfMessage) this.#partTransferred(watched);
+    if (activity === 'part') this.#partTransferred(watched);
+    this.#learnFromReply(watched, activity === 'pong');
     const { ping } = watched;
     if (ping === undefined) return;
     watched.ping = undefined;
-    this.#raisePatience(2 * (watched.heardAtMs - ping.atMs));
     this.#arm(watched);
     if (ping.isOverdue) this.#owner.recovered();
   }
@@ -157,6 +161,19 @@ export class SilenceWatch {
   messageReceived(link: Link): void {
     if (this.#watched?.link === link) this.#watched.transferSinceMs = undefined;
     this.heard(link);
+  }
+
+  /** A server that cannot hear this client still sends its heartbeat. So a late sign of life counts only if a pong or a later one follows. */
+  #learnFromReply(watched: Watched, isPong: boolean): void {
+    const { heardAtMs, ping, reply } = watched;
+    if (reply !== undefined && (isPong || heardAtMs - reply.atMs >= heartbeatSpreadMs)) {
+      this.#raisePatience(2 * reply.tookMs);
+      watched.reply = undefined;
+    }
+    if (ping === undefined) return;
+    const tookMs = heardAtMs - ping.atMs;
+    if (isPong) this.#raisePatience(2 * tookMs);
+    else watched.reply = { atMs: heardAtMs, tookMs };
   }
 
   /** A new connection would start the message again. So it is worth waiting for as long as the transfer has taken. */

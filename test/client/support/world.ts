@@ -12,6 +12,7 @@ import type {
   ServerFrame,
   Welcome,
 } from '../../../src/protocol/index.ts';
+import type { Activity } from '../../../src/client/base/index.ts';
 import { Client } from '../../../src/client/index.ts';
 import type {
   ClientEnvironment,
@@ -230,8 +231,8 @@ export class ServerConnection implements ClientSocket {
     this.pings += 1;
     const { pongMs, frozen } = this.#server;
     if (frozen) return;
-    if (pongMs === 0) this.#world.defer(() => this.showLife());
-    else this.#world.setTimer(pongMs, () => this.showLife());
+    if (pongMs === 0) this.#world.defer(() => this.showLife('pong'));
+    else this.#world.setTimer(pongMs, () => this.showLife('pong'));
   }
 
   close(code: number, reason: string): void {
@@ -260,9 +261,9 @@ export class ServerConnection implements ClientSocket {
     this.end(1006, '', { kind: 'unreachable', text: 'read ECONNRESET' });
   }
 
-  /** A ping, or a part of a message. */
-  showLife(isPartOfMessage = false): void {
-    if (this.open) this.#handlers.onActivity(isPartOfMessage);
+  /** By default, the server's own ping. */
+  showLife(activity?: Activity): void {
+    if (this.open) this.#handlers.onActivity(activity);
   }
 
   drain(): void {

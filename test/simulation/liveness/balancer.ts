@@ -87,8 +87,8 @@ export class Balancer {
       socket = agentNetwork.openSocket(caller, AgentNetwork.endpointOf(id), {
         ...handlers,
         // The client does not see that the backend's kernel accepts the connection.
-        onActivity: () => {
-          if (isOpen) handlers.onActivity();
+        onActivity: (activity) => {
+          if (isOpen) handlers.onActivity(activity);
         },
         onOpen: () => {
           isOpen = true;
