@@ -38,6 +38,14 @@ const waitsForAllOf = (step: Step, dependency: Step): boolean => {
   return !hasOnlySomeTargets;
 };
 
+const waitsAsWhole = (step: Targeting): boolean => !advancesPerTarget(step) || step.targets.length === 0;
+
+interface Implied {
+  readonly all: Needs;
+  /** Those for which no step on the path, including the first, lets a target go ahead on its own. */
+  readonly asWhole: Needs;
+}
+
 /** A resumed run may repeat `dependency` but treat `intermediate` as done. In that case, `intermediate` does not wait for it again. */
 const isBypassedOnResume = (intermediate: Step, dependency: Step): boolean =>
   dependency.repeatOnResume === true && intermediate.repeatOnResume !== true;
@@ -49,8 +57,9 @@ const isBypassedOnResume = (intermediate: Step, dependency: Step): boolean =>
  * is safe: either each target of `step` passes through it, or it waits for all of `dependency`. Checking only `intermediate` is not enough,
  * because an operator can skip it, and the next step on the path then waits for `dependency` with its own targets.
  */
-const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, Step>): Needs => {
+const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, Step>): Implied => {
   const implied = new Map<string, NeedKind>();
+  const asWhole = new Map<string, NeedKind>();
   /** For each step that the walk has reached: the steps on the path to it that are safe only if they wait for all of a dependency. */
   const stepsToCheckByName = new Map<string, readonly Step[]>();
   for (const intermediate of [...earlier.values()].toReversed()) {
@@ -70,10 +79,11 @@ const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, S
       const isPathSafe = stepsToCheck.every((between) => waitsForAllOf(between, dependency));
       if (!isPathSafe) continue;
       implied.set(name, ok ? 'ok' : 'ended');
+      if (waitsAsWhole(step) && stepsToCheck.every(waitsAsWhole)) asWhole.set(name, ok ? 'ok' : 'ended');
       if (ok) stepsToCheckByName.set(name, stepsToCheck);
     }
   }
-  return implied;
+  return { all: implied, asWhole };
 };
 
 /** A need for 'ok' also covers one for 'ended'. */
@@ -84,13 +94,17 @@ const covers = (needs: Needs, name: string, kind: NeedKind): boolean =>
  * The implied needs that may be omitted. If a needed step is excluded from a run, its own needs take its place, and the steps in between
  * may wait for only some of their targets. So those must be listed in `needs`, or be dispensable too.
  */
-const dispensableOf = (implied: Needs, needs: Needs, earlier: ReadonlyMap<string, Step>): Needs => {
-  const dispensable = new Map<string, NeedKind>();
+const dispensableOf = (
+  { all, asWhole }: Implied,
+  needs: Needs,
+  earlier: ReadonlyMap<string, Step>,
+): Needs => {
+  const dispensable = new Map(asWhole);
   const isMet = (name: string, kind: NeedKind): boolean =>
     covers(needs, name, kind) || covers(dispensable, name, kind);
   for (const dependency of earlier.values()) {
-    const kind = implied.get(dependency.name);
-    if (kind === undefined) continue;
+    const kind = all.get(dependency.name);
+    if (kind === undefined || covers(asWhole, dependency.name, kind)) continue;
     const inherited = needsOf(dependency);
     if (!inherited.every(({ step }) => isMet(step, 'ended'))) continue;
     const coversSuccess = inherited.every(({ step, ok }) => !ok || isMet(step, 'ok'));
@@ -109,8 +123,8 @@ export const minimalNeeds = (
   // the steps in between are done.
   const valueSources = new Set([...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step));
   // A cleanup waits for its needs to end, and a step that has failed or was skipped has not waited for its own.
-  const implied = step.always === true ? new Map<string, NeedKind>() : impliedBy(needs, step, earlier);
-  const dispensable = dispensableOf(implied, needs, earlier);
+  const dispensable: Needs =
+    step.always === true ? new Map() : dispensableOf(impliedBy(needs, step, earlier), needs, earlier);
   const isRedundant = (name: string, kind: NeedKind): boolean =>
     !valueSources.has(name) && covers(dispensable, name, kind);
   const remainingNeeds = (kind: NeedKind): readonly string[] =>
@@ -126,5 +140,5 @@ export const impliedNeedsOf = (step: Step, earlier: ReadonlyMap<string, Step>): 
     if (ok) needs.set(name, 'ok');
     else if (!needs.has(name)) needs.set(name, 'ended');
   }
-  return [...impliedBy(needs, step, earlier)].map(([name, kind]) => ({ step: name, ok: kind === 'ok' }));
+  return [...impliedBy(needs, step, earlier).all].map(([name, kind]) => ({ step: name, ok: kind === 'ok' }));
 };

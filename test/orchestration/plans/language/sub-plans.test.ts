@@ -266,6 +266,18 @@ describe('a plan', () => {
     });
   });
 
+  test('in lockstep lists a need once, even if the needed step follows one that tolerates failures', () => {
+    const main = [
+      step('backup', 'a, b', 'max_failures: 1'),
+      step('build', 'c'),
+      'name: sub, plan: sub, require: build',
+    ];
+    const files = Object.entries(filesWith({ main, sub: [step('one', 'c'), step('two', 'c')] }));
+    const inLockstep = files.map(([name, text]) => [name, text.replace('lockstep: false', '')] as const);
+    const { plan } = runOf(Object.fromEntries(inLockstep));
+    expect(plan.steps.map(({ require }) => require)).toEqual([[], ['backup'], ['build'], ['sub.one']]);
+  });
+
   test.each([[[]], [['tidy']]])(
     'passes a caught step once a failure has ruled it out (skipped: %j)',
     (skip) => {
