@@ -144,20 +144,26 @@ describe('a client that a balancer returns to the server that has sent it away',
 });
 
 describe('a suspected server that sends its heartbeat', () => {
+  type Sign = 'ping' | 'pong' | 'answer';
+
   /** Returns how long the client waits after the last sign of life before it looks for another server again. */
-  const quietMsAfter = async (follow?: { readonly afterMs: number; readonly activity?: 'pong' }) => {
+  const quietMsAfter = async (follow?: { readonly afterMs: number; readonly sign: Sign }) => {
     const { world, client, a } = cluster('a');
     await world.advance(1_000);
     const old = a.connection;
+    a.handle = ignore;
+    watch(Promise.all([client.get('k'), client.get('l')]));
+    await world.settle();
     a.frozen = true;
-    watch(client.get('k'));
     await world.advance(4_000);
     expect(world.dials.length).toBeGreaterThan(1);
     old.showLife();
     old.showLife();
     if (follow !== undefined) {
       await world.advance(follow.afterMs);
-      old.showLife(follow.activity);
+      if (follow.sign === 'answer')
+        old.answer(old.of('get')[0]?.id ?? 0, { kind: 'got', revision: 1, future: undefined });
+      else old.showLife(follow.sign === 'pong' ? 'pong' : undefined);
     }
     const dials = world.dials.length;
     let quietMs = 0;
@@ -170,8 +176,9 @@ describe('a suspected server that sends its heartbeat', () => {
   });
 
   test.each([
-    ['answers the ping', { afterMs: 1, activity: 'pong' }],
-    ['keeps pinging, as a busy server does', { afterMs: 900 }],
+    ['answers the ping', { afterMs: 1, sign: 'pong' }],
+    ['answers a request', { afterMs: 1, sign: 'answer' }],
+    ['keeps pinging, as a busy server does', { afterMs: 900, sign: 'ping' }],
   ] as const)('gets more time if it %s', async (_what, follow) => {
     expect(await quietMsAfter(follow)).toBeGreaterThan(6_000);
   });

@@ -388,6 +388,7 @@ export class Connection {
       this.#dropLink(link.id, { verdict: 'retry', error }, closeCodes.protocolError);
       return;
     }
+    if (frame.answers.length > 0) this.#silence.answered(link);
     if (frame.welcome !== undefined) {
       const mismatch = this.#servers.accept(link.endpoint, frame.welcome);
       if (mismatch !== undefined) {

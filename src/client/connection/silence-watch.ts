@@ -163,17 +163,25 @@ export class SilenceWatch {
     this.heard(link);
   }
 
-  /** A server that cannot hear this client still sends its heartbeat. So a late sign of life counts only if a pong or a later one follows. */
+  /** The message that was just received answers a request. */
+  answered(link: Link): void {
+    if (this.#watched?.link === link) this.#confirmReply(this.#watched);
+  }
+
+  /** A server that cannot hear this client still sends its heartbeat. So a late sign of life needs an answer, a pong or a later sign. */
   #learnFromReply(watched: Watched, isPong: boolean): void {
     const { heardAtMs, ping, reply } = watched;
-    if (reply !== undefined && (isPong || heardAtMs - reply.atMs >= heartbeatSpreadMs)) {
-      this.#raisePatience(2 * reply.tookMs);
-      watched.reply = undefined;
-    }
+    if (reply !== undefined && (isPong || heardAtMs - reply.atMs >= heartbeatSpreadMs))
+      this.#confirmReply(watched);
     if (ping === undefined) return;
-    const tookMs = heardAtMs - ping.atMs;
-    if (isPong) this.#raisePatience(2 * tookMs);
-    else watched.reply = { atMs: heardAtMs, tookMs };
+    watched.reply = { atMs: heardAtMs, tookMs: heardAtMs - ping.atMs };
+    if (isPong) this.#confirmReply(watched);
+  }
+
+  #confirmReply(watched: Watched): void {
+    if (watched.reply === undefined) return;
+    this.#raisePatience(2 * watched.reply.tookMs);
+    watched.reply = undefined;
   }
 
   /** A new connection would start the message again. So it is worth waiting for as long as the transfer has taken. */
