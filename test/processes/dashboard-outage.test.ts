@@ -124,6 +124,33 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await page.getByRole('button', { name: /^Pause/ }).waitFor();
   });
 
+  test.each(['reduce', 'no-preference'] as const)(
+    'says that a page will load later, and never faintly, with the motion setting %s',
+    async (reducedMotion) => {
+      await page.emulateMedia({ reducedMotion });
+      for (const id of cluster.ids) cluster.pause(id, 'SIGSTOP');
+      try {
+        await expect.poll(() => notice()).toContain('out of date');
+        await page.evaluate(`{
+          const seen = (window.opacities = new Set());
+          const look = () => {
+            const message = document.querySelector('.asked');
+            if (message) seen.add(getComputedStyle(message).opacity);
+            if (!seen.has('1')) requestAnimationFrame(look);
+          };
+          look();
+        }`);
+        await visit('#/start');
+        await expect.poll(() => content()).toContain('This will load when the servers answer again.');
+        await expect.poll(() => page.evaluate('[...opacities].filter(Number)')).toEqual(['1']);
+        expect(await faultsOf(page)).toEqual([]);
+      } finally {
+        for (const id of cluster.ids) cluster.pause(id, 'SIGCONT');
+      }
+      await recovered();
+    },
+  );
+
   test('notices that its own process hangs', async () => {
     await recovered();
     dashboard.pause('SIGSTOP');
