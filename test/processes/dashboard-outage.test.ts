@@ -143,6 +143,9 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
         await visit('#/start');
         await expect.poll(() => content()).toContain('This will load when the servers answer again.');
         await expect.poll(() => page.evaluate('[...opacities].filter(Number)')).toEqual(['1']);
+        // Without the delay, "Loading…" would flash on each page.
+        const delay = "getComputedStyle(document.querySelector('.asked')).animationDuration";
+        expect(await page.evaluate(delay)).toBe('0.4s');
         expect(await faultsOf(page)).toEqual([]);
       } finally {
         for (const id of cluster.ids) cluster.pause(id, 'SIGCONT');
