@@ -1,4 +1,5 @@
 /** What a plan would do, step by step. */
+import { usualNeedsOf } from '../../orchestration/plans/engine/index.ts';
 import {
   comparisonText,
   concurrencyOf,
@@ -43,7 +44,8 @@ const doesCell = ({ work, reboot }: Step): string =>
 
 /** For example: `install on the same node, if smoke is ok`. */
 const afterCell = (step: Step, stepsByName: ReadonlyMap<string, ListedStep>): string => {
-  const dependencyNames = new Set([...step.require, ...step.after]);
+  const { require, after } = usualNeedsOf(step, stepsByName);
+  const dependencyNames = new Set([...require, ...after]);
   const dependencies = [...dependencyNames].map((name) => dependencyText(step, stepsByName.get(name), name));
   const conditions = step.when.map(conditionText);
   const cleanup = step.always === true ? ['also after a failure'] : [];

@@ -5,6 +5,8 @@
  * "C needs B, and B needs A" does not always imply "C needs A", because a target that is in two steps normally waits only for its own
  * outcome in the earlier one. For example, A runs on web1 and web2, B on web1, and C on db1. Then B waits only for A on web1, so C has to
  * keep its own need for A in order to wait for web2.
+ *
+ * If C is excluded from a run, the steps after it inherit its needs. So the compiler omits a need only if it is implied for any targets.
  */
 import type { Step } from '../model/index.ts';
 import { advancesPerTarget, needsOf, toleratesFailures, type Need } from './rules.ts';
@@ -38,14 +40,6 @@ const waitsForAllOf = (step: Step, dependency: Step): boolean => {
   return !hasOnlySomeTargets;
 };
 
-const waitsAsWhole = (step: Targeting): boolean => !advancesPerTarget(step) || step.targets.length === 0;
-
-interface Implied {
-  readonly all: Needs;
-  /** Those for which no step on the path, including the first, lets a target go ahead on its own. */
-  readonly asWhole: Needs;
-}
-
 /** A resumed run may repeat `dependency` but treat `intermediate` as done. In that case, `intermediate` does not wait for it again. */
 const isBypassedOnResume = (intermediate: Step, dependency: Step): boolean =>
   dependency.repeatOnResume === true && intermediate.repeatOnResume !== true;
@@ -57,9 +51,8 @@ const isBypassedOnResume = (intermediate: Step, dependency: Step): boolean =>
  * is safe: either each target of `step` passes through it, or it waits for all of `dependency`. Checking only `intermediate` is not enough,
  * because an operator can skip it, and the next step on the path then waits for `dependency` with its own targets.
  */
-const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, Step>): Implied => {
+const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, Step>): Needs => {
   const implied = new Map<string, NeedKind>();
-  const asWhole = new Map<string, NeedKind>();
   /** For each step that the walk has reached: the steps on the path to it that are safe only if they wait for all of a dependency. */
   const stepsToCheckByName = new Map<string, readonly Step[]>();
   for (const intermediate of [...earlier.values()].toReversed()) {
@@ -79,11 +72,10 @@ const impliedBy = (needs: Needs, step: Targeting, earlier: ReadonlyMap<string, S
       const isPathSafe = stepsToCheck.every((between) => waitsForAllOf(between, dependency));
       if (!isPathSafe) continue;
       implied.set(name, ok ? 'ok' : 'ended');
-      if (waitsAsWhole(step) && stepsToCheck.every(waitsAsWhole)) asWhole.set(name, ok ? 'ok' : 'ended');
       if (ok) stepsToCheckByName.set(name, stepsToCheck);
     }
   }
-  return { all: implied, asWhole };
+  return implied;
 };
 
 /** A need for 'ok' also covers one for 'ended'. */
@@ -94,17 +86,13 @@ const covers = (needs: Needs, name: string, kind: NeedKind): boolean =>
  * The implied needs that may be omitted. If a needed step is excluded from a run, its own needs take its place, and the steps in between
  * may wait for only some of their targets. So those must be listed in `needs`, or be dispensable too.
  */
-const dispensableOf = (
-  { all, asWhole }: Implied,
-  needs: Needs,
-  earlier: ReadonlyMap<string, Step>,
-): Needs => {
-  const dispensable = new Map(asWhole);
+const dispensableOf = (implied: Needs, needs: Needs, earlier: ReadonlyMap<string, Step>): Needs => {
+  const dispensable = new Map<string, NeedKind>();
   const isMet = (name: string, kind: NeedKind): boolean =>
     covers(needs, name, kind) || covers(dispensable, name, kind);
   for (const dependency of earlier.values()) {
-    const kind = all.get(dependency.name);
-    if (kind === undefined || covers(asWhole, dependency.name, kind)) continue;
+    const kind = implied.get(dependency.name);
+    if (kind === undefined) continue;
     const inherited = needsOf(dependency);
     if (!inherited.every(({ step }) => isMet(step, 'ended'))) continue;
     const coversSuccess = inherited.every(({ step, ok }) => !ok || isMet(step, 'ok'));
@@ -113,32 +101,60 @@ const dispensableOf = (
   return dispensable;
 };
 
-/** Removes implied needs, and splits the rest into `require` (must have succeeded) and `after` (must have finished). */
-export const minimalNeeds = (
+type Reducible = Pick<Step, 'only' | 'values' | 'always'>;
+
+/** Removes the needs that are `omitted`, and splits the rest into `require` (must have succeeded) and `after` (must have finished). */
+const without = (
+  omitted: Needs,
   needs: Needs,
-  step: Pick<Step, 'targets' | 'waitForAll' | 'only' | 'values' | 'always'>,
+  step: Reducible,
   earlier: ReadonlyMap<string, Step>,
 ): Pick<Step, 'require' | 'after'> => {
   // Always keep the steps whose results this one compares (`only`) or uses as parameters (`values`). A resumed run repeats them, although
   // the steps in between are done.
   const valueSources = new Set([...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step));
   // A cleanup waits for its needs to end, and a step that has failed or was skipped has not waited for its own.
-  const dispensable: Needs =
-    step.always === true ? new Map() : dispensableOf(impliedBy(needs, step, earlier), needs, earlier);
   const isRedundant = (name: string, kind: NeedKind): boolean =>
-    !valueSources.has(name) && covers(dispensable, name, kind);
+    step.always !== true && !valueSources.has(name) && covers(omitted, name, kind);
   const remainingNeeds = (kind: NeedKind): readonly string[] =>
     [...earlier.keys()].filter((name) => needs.get(name) === kind && !isRedundant(name, kind));
   return { require: remainingNeeds('ok'), after: remainingNeeds('ended') };
 };
 
-/** The reverse of `minimalNeeds`: the implied needs of a compiled step, which it no longer lists. */
-export const impliedNeedsOf = (step: Step, earlier: ReadonlyMap<string, Step>): readonly Need[] => {
+/** The needs that the compiler stores. `allWaitForAll`: no step of the plan lets a target go ahead, so all inherit a need alike. */
+export const minimalNeeds = (
+  needs: Needs,
+  step: Reducible,
+  earlier: ReadonlyMap<string, Step>,
+  allWaitForAll: boolean,
+): Pick<Step, 'require' | 'after'> => {
+  const anyHeir = { targets: [], waitForAll: allWaitForAll };
+  const implied = impliedBy(needs, anyHeir, earlier);
+  return without(allWaitForAll ? implied : dispensableOf(implied, needs, earlier), needs, step, earlier);
+};
+
+const storedNeedsOf = (step: Step): Needs => {
   const needs = new Map<string, NeedKind>();
   // If a step is needed in both ways, 'ok' wins.
   for (const { step: name, ok } of needsOf(step)) {
     if (ok) needs.set(name, 'ok');
     else if (!needs.has(name)) needs.set(name, 'ended');
   }
-  return [...impliedBy(needs, step, earlier).all].map(([name, kind]) => ({ step: name, ok: kind === 'ok' }));
+  return needs;
 };
+
+/** The needs of a compiled step, except those that matter only if a step is excluded. */
+export const usualNeedsOf = (
+  step: Step,
+  earlier: ReadonlyMap<string, Step>,
+): Pick<Step, 'require' | 'after'> => {
+  const needs = storedNeedsOf(step);
+  return needs.size < 2 ? step : without(impliedBy(needs, step, earlier), needs, step, earlier);
+};
+
+/** The needs that follow from those of a compiled step, which it may no longer list. */
+export const impliedNeedsOf = (step: Step, earlier: ReadonlyMap<string, Step>): readonly Need[] =>
+  [...impliedBy(storedNeedsOf(step), step, earlier)].map(([name, kind]) => ({
+    step: name,
+    ok: kind === 'ok',
+  }));

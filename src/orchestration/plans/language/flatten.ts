@@ -160,9 +160,15 @@ const stepsThatLeaveOut = (
   });
 };
 
+const waitsForAll = ({ content }: Item): boolean => {
+  if (content?.kind === 'plan') return content.group.items.every(waitsForAll);
+  return content?.kind !== 'step' || content.draft.waitForAll === true || content.draft.targets.length === 0;
+};
+
 /** Each step comes after those that it needs. */
 export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): readonly Step[] => {
   const steps = new Map<string, Step>();
+  const allWaitForAll = plan.every(waitsForAll);
   const iterationsByLoop = new Map<string, readonly Step[]>();
   /** By step: its `Scope.tolerant`, with the step itself if it tolerates failures. */
   const tolerantUpTo = new Map<string, readonly TolerantStep[]>();
@@ -245,6 +251,7 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
       mergeNeeds([scope.needs, new Map(required.map((other) => [other.name, 'ok']))]),
       { ...draft, ...resultReferences, always: scope.always },
       steps,
+      allWaitForAll,
     );
     const step: Step = {
       name,

@@ -1,6 +1,7 @@
 /** The compiler, the stored form and the engine together must do what a naive interpreter of nested plans does. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { writePlan } from '../../../../src/cli/runs/plan-outline.ts';
 import { planProblemText, type PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
 import { planView, resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
 import { readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
@@ -16,7 +17,7 @@ import {
   type History,
   type Item,
 } from './support/nested-interpreter.ts';
-import { filesOf, nodeNames, runnablePlans } from './support/nested-plans.ts';
+import { filesOf, nodeNames, plansWithImpliedNeeds, runnablePlans } from './support/nested-plans.ts';
 
 const numRuns = shortOrLong(150, 1500);
 
@@ -134,6 +135,17 @@ describe('random nested plans', { timeout: 100_000 + 200 * numRuns }, () => {
         compare(items, { ...run, skip }, list);
       }),
       { numRuns },
+    );
+  });
+
+  test('pass on the needs that the compiler has omitted from a skipped step', async () => {
+    const skips = fc.subarray(['s1', 's2'], { maxLength: 1 });
+    await fc.assert(
+      fc.property(plansWithImpliedNeeds, events, skips, (items, list, names) => {
+        const skip = [...new Set([...names, `s${items.length - 2}`])];
+        compare(items, { ...runOf(filesOf(items, 'main', false)), skip }, list);
+      }),
+      { numRuns: 2 * numRuns },
     );
   });
 
@@ -276,6 +288,36 @@ describe('a plan', () => {
     const inLockstep = files.map(([name, text]) => [name, text.replace('lockstep: false', '')] as const);
     const { plan } = runOf(Object.fromEntries(inLockstep));
     expect(plan.steps.map(({ require }) => require)).toEqual([[], ['backup'], ['build'], ['sub.one']]);
+  });
+
+  describe('whose skipped step requires one directly and through another', () => {
+    const runWith = (next: string, skipped: string): PlanRun => {
+      const main = [
+        step('first', 'a, b'),
+        next,
+        step('gone', skipped, 'require: [first, next]'),
+        step('last', 'c', 'require: gone'),
+      ];
+      return { ...runOf(filesWith({ main })), skip: ['gone'] };
+    };
+
+    test('stops after a failure that the step in between tolerates', () => {
+      const run = runWith(step('next', 'a, b', 'max_failures: 1'), 'a, b');
+      const started = trace(run, 'first@a failed', 'first@b changed', 'next@b changed');
+      expect(started.slice(1)).toEqual(['', 'next@b', '']);
+    });
+
+    test('does not show in its outline the need that only a skip uses', () => {
+      let text = '';
+      writePlan({ write: (more: string) => (text += more) }, runWith(step('next', 'a'), 'a').plan);
+      expect(text).toMatch(/^gone +run work +next +a$/m);
+    });
+
+    test('waits for the nodes that the step in between lacks', () => {
+      const run = runWith(step('next', 'a'), 'a');
+      const started = trace(run, 'first@a changed', 'next@a changed', 'first@b changed');
+      expect(started.slice(1)).toEqual(['next@a', '', 'last@c']);
+    });
   });
 
   test.each([[[]], [['tidy']]])(

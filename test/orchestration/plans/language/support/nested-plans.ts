@@ -69,6 +69,21 @@ const nestedPlans = (depth: number): fc.Arbitrary<readonly Item[]> => {
 
 export const runnablePlans = nestedPlans(2).filter((items) => !items.every(isEmpty));
 
+/** Flat plans in which steps often require a step both directly and through others, which nested plans rarely do. */
+export const plansWithImpliedNeeds: fc.Arbitrary<readonly Item[]> = fc
+  .array(fc.tuple(action, fc.subarray([0, 1], { maxLength: 1 })), { minLength: 4, maxLength: 5 })
+  .map((drafts) =>
+    drafts.map(([content, others], index) => ({
+      ...content,
+      name: `s${index}`,
+      require: [...new Set([...others, index - 1])]
+        .filter((at) => at >= 0 && at < index)
+        .map((at) => `s${at}`),
+      when: [],
+      catchErrors: false,
+    })),
+  );
+
 const keywordsOf = (item: Item, plan: string): Record<string, unknown> => {
   if (item.kind === 'plan') return { plan: `${plan}_${item.name}` };
   if (item.kind === 'empty') return { command: '$hook', targets: 'a' };
