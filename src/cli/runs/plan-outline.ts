@@ -1,5 +1,5 @@
 /** What a plan would do, step by step. */
-import { usualNeedsOf } from '../../orchestration/plans/engine/index.ts';
+import { withUsualNeeds } from '../../orchestration/plans/engine/index.ts';
 import {
   comparisonText,
   concurrencyOf,
@@ -44,8 +44,7 @@ const doesCell = ({ work, reboot }: Step): string =>
 
 /** For example: `install on the same node, if smoke is ok`. */
 const afterCell = (step: Step, stepsByName: ReadonlyMap<string, ListedStep>): string => {
-  const { require, after } = usualNeedsOf(step, stepsByName);
-  const dependencyNames = new Set([...require, ...after]);
+  const dependencyNames = new Set([...step.require, ...step.after]);
   const dependencies = [...dependencyNames].map((name) => dependencyText(step, stepsByName.get(name), name));
   const conditions = step.when.map(conditionText);
   const cleanup = step.always === true ? ['also after a failure'] : [];
@@ -69,7 +68,7 @@ const nodesCell = (step: ListedStep): string => {
 };
 
 export const writePlan = (output: OutputStream, plan: Plan): void => {
-  const steps = listedSteps(plan.steps);
+  const steps = listedSteps(withUsualNeeds(plan.steps));
   const stepsByName = new Map(steps.map((step) => [step.name, step]));
   const rows = steps.map((step) =>
     [step.name, doesCell(step), afterCell(step, stepsByName), nodesCell(step)].map(escapeForTerminal),

@@ -8,7 +8,7 @@
  *
  * If C is excluded from a run, the steps after it inherit its needs. So the compiler omits a need only if it is implied for any targets.
  */
-import type { Step } from '../model/index.ts';
+import { nameInIteration, type Step } from '../model/index.ts';
 import { advancesPerTarget, needsOf, toleratesFailures, type Need } from './rules.ts';
 
 /** Whether an earlier step must have succeeded (`ok`), or merely have finished (`ended`). */
@@ -143,13 +143,20 @@ const storedNeedsOf = (step: Step): Needs => {
   return needs;
 };
 
-/** The needs of a compiled step, except those that matter only if a step is excluded. */
-export const usualNeedsOf = (
-  step: Step,
-  earlier: ReadonlyMap<string, Step>,
-): Pick<Step, 'require' | 'after'> => {
-  const needs = storedNeedsOf(step);
-  return needs.size < 2 ? step : without(impliedBy(needs, step, earlier), needs, step, earlier);
+/** For reports: the steps without the needs that matter only if a step is excluded. */
+export const withUsualNeeds = (steps: readonly Step[]): readonly Step[] => {
+  // A step in a loop needs only steps of its own iteration, so a large loop takes linear time.
+  const earlierByIteration = new Map<string, Map<string, Step>>();
+  return steps.map((step) => {
+    const { iteration } = step;
+    const key = iteration === undefined ? '' : nameInIteration(iteration.loop, iteration.node);
+    const earlier = earlierByIteration.getOrInsertComputed(key, () => new Map());
+    const needs = storedNeedsOf(step);
+    const usual =
+      needs.size < 2 ? step : { ...step, ...without(impliedBy(needs, step, earlier), needs, step, earlier) };
+    earlier.set(step.name, step);
+    return usual;
+  });
 };
 
 /** The needs that follow from those of a compiled step, which it may no longer list. */

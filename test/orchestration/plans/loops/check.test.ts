@@ -187,3 +187,17 @@ test("a run's net marks the node that is inside the loop", () => {
     'web on b: in the plan one',
   ]);
 });
+
+test.each([
+  ['lb', ['web.sync', 'web.update']],
+  ['$node', ['web.update']],
+])('a step on %s in a loop shows the needs that matter unless a step is skipped', (targets, needs) => {
+  const one = subPlan(
+    'name: sync, command: work, targets: [a, b, c]',
+    step('update', '$node'),
+    step('enable', targets, 'require: [sync, update]'),
+  );
+  const run = runOf(planText('lockstep: false', loop()), one);
+  expect(tableOf(run.plan).at(-1)?.split(' | ')[2]).toBe(needs.join(', '));
+  expect(runPreview(run).steps.at(-1)?.terms).toContain(`after ${needs.join(', ')}`);
+});
