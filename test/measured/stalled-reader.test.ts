@@ -2,14 +2,14 @@
  * An agent subscribes to everything on a real server and reads nothing, while there are very many changes.
  */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import { pathToFileURL } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { loadProfile, type Client } from '../../src/client/index.ts';
 import { protobufCodec } from '../../src/protocol/index.ts';
 import type { Position, ReceivedServerFrame, SubscriptionStart } from '../../src/protocol/index.ts';
-import { ProcessCluster, sleep } from '../support/process-cluster.ts';
+import { eventually, ProcessCluster, sleep } from '../support/process-cluster.ts';
 import { shortOrLong } from '../support/length.ts';
 
 const changes = shortOrLong(100_000, 1_000_000);
@@ -18,8 +18,8 @@ const operationsPerBatch = 256;
 const writers = 4;
 const valueBytes = 1024;
 
-/** If the server kept unread changes, that would take `changes` × 1 KiB. Two runs of one server differ by less. */
-const residentMbMax = 64;
+/** If the server kept unread changes, that would take `changes` × 1 KiB. Its buffers for one reader take 10 to 20 MB. */
+const liveMbMax = 48;
 
 let cluster: ProcessCluster | undefined;
 afterEach(async () => {
@@ -145,14 +145,17 @@ const delaysOf = async (writer: Client, reader: Client, until: Promise<unknown>)
 };
 
 interface Course {
-  readonly residentMb: number;
+  readonly liveMb: number;
   readonly medianMs: number;
   readonly seconds: number;
 }
 
-const residentMb = (pid: number): number => {
-  const [, kilobytes = '0'] = /^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? [];
-  return Number(kilobytes) / 1024;
+/** Resident size would not do: garbage, and the tables that LevelDB maps while it compacts, each vary by more than the limit. */
+const liveMb = async (running: ProcessCluster): Promise<number> => {
+  const reported = (): number => Number(/^live bytes: (\d+)\n/m.exec(running.log(1))?.[1]);
+  process.kill(running.processId(1), 'SIGUSR2');
+  await eventually('the server reports its memory', () => Promise.resolve(reported() > 0));
+  return reported() / 2 ** 20;
 };
 
 const course = async (running: ProcessCluster): Promise<Course> => {
@@ -164,16 +167,21 @@ const course = async (running: ProcessCluster): Promise<Course> => {
   const [delays] = await Promise.all([delaysOf(writer, reader, written), written]);
   delays.sort((a, b) => a - b);
   return {
-    residentMb: residentMb(running.processId(1)),
     medianMs: delays[delays.length >> 1] ?? Number.NaN,
     seconds: (performance.now() - startedMs) / 1000,
+    liveMb: await liveMb(running),
   };
 };
 
 const start = async (): Promise<ProcessCluster> =>
-  await ProcessCluster.start({ servers: 1, settings: { log_retain: '8MiB' } });
+  await ProcessCluster.start({
+    servers: 1,
+    // Only the main thread is measured, so it must hold the connections.
+    settings: { log_retain: '8MiB', gateway: { workers: 0 } },
+    env: { NODE_OPTIONS: `--import ${pathToFileURL('test/support/live-memory-preload.ts').href}` },
+  });
 
-const shown = ({ residentMb: mb, medianMs, seconds }: Course): string =>
+const shown = ({ liveMb: mb, medianMs, seconds }: Course): string =>
   `${Math.round(mb)} MB, others are told after ${Math.round(medianMs)} ms, ${seconds.toFixed(1)} s`;
 
 test(
@@ -191,7 +199,7 @@ test(
     stalled.ended();
     await stalling;
     console.log(`${changes} changes: ${shown(without)}; with one that reads nothing: ${shown(withIt)}`);
-    expect(withIt.residentMb - without.residentMb).toBeLessThan(residentMbMax);
+    expect(withIt.liveMb - without.liveMb).toBeLessThan(liveMbMax);
     expect(withIt.medianMs).toBeLessThan(3 * without.medianMs + 100);
 
     const cut = stalled.cuts.at(-1) ?? '';
