@@ -6,9 +6,10 @@
  * outcome in the earlier one. For example, A runs on web1 and web2, B on web1, and C on db1. Then B waits only for A on web1, so C has to
  * keep its own need for A in order to wait for web2.
  *
- * If C is excluded from a run, the steps after it inherit its needs. So the compiler omits a need only if it is implied for any targets.
+ * If C is excluded from a run, the steps that need it (its heirs) inherit its needs. Most have them anyway. If one does not, and has other
+ * targets, C omits only the needs that are implied for any targets.
  */
-import { nameInIteration, type Step } from '../model/index.ts';
+import type { Step } from '../model/index.ts';
 import { advancesPerTarget, needsOf, toleratesFailures, type Need } from './rules.ts';
 
 /** Whether an earlier step must have succeeded (`ok`), or merely have finished (`ended`). */
@@ -101,38 +102,6 @@ const dispensableOf = (implied: Needs, needs: Needs, earlier: ReadonlyMap<string
   return dispensable;
 };
 
-type Reducible = Pick<Step, 'only' | 'values' | 'always'>;
-
-/** Removes the needs that are `omitted`, and splits the rest into `require` (must have succeeded) and `after` (must have finished). */
-const without = (
-  omitted: Needs,
-  needs: Needs,
-  step: Reducible,
-  earlier: ReadonlyMap<string, Step>,
-): Pick<Step, 'require' | 'after'> => {
-  // Always keep the steps whose results this one compares (`only`) or uses as parameters (`values`). A resumed run repeats them, although
-  // the steps in between are done.
-  const valueSources = new Set([...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step));
-  // A cleanup waits for its needs to end, and a step that has failed or was skipped has not waited for its own.
-  const isRedundant = (name: string, kind: NeedKind): boolean =>
-    step.always !== true && !valueSources.has(name) && covers(omitted, name, kind);
-  const remainingNeeds = (kind: NeedKind): readonly string[] =>
-    [...earlier.keys()].filter((name) => needs.get(name) === kind && !isRedundant(name, kind));
-  return { require: remainingNeeds('ok'), after: remainingNeeds('ended') };
-};
-
-/** The needs that the compiler stores. `allWaitForAll`: no step of the plan lets a target go ahead, so all inherit a need alike. */
-export const minimalNeeds = (
-  needs: Needs,
-  step: Reducible,
-  earlier: ReadonlyMap<string, Step>,
-  allWaitForAll: boolean,
-): Pick<Step, 'require' | 'after'> => {
-  const anyHeir = { targets: [], waitForAll: allWaitForAll };
-  const implied = impliedBy(needs, anyHeir, earlier);
-  return without(allWaitForAll ? implied : dispensableOf(implied, needs, earlier), needs, step, earlier);
-};
-
 const storedNeedsOf = (step: Step): Needs => {
   const needs = new Map<string, NeedKind>();
   // If a step is needed in both ways, 'ok' wins.
@@ -143,20 +112,78 @@ const storedNeedsOf = (step: Step): Needs => {
   return needs;
 };
 
-/** For reports: the steps without the needs that matter only if a step is excluded. */
-export const withUsualNeeds = (steps: readonly Step[]): readonly Step[] => {
-  // A step in a loop needs only steps of its own iteration, so a large loop takes linear time.
-  const earlierByIteration = new Map<string, Map<string, Step>>();
+/** A step with all of its needs. Sets of steps are bit masks, because each step is compared with all later ones. */
+interface Unreduced {
+  readonly step: Step;
+  readonly bit: bigint;
+  readonly needed: bigint;
+  /** Those that must succeed. */
+  readonly required: bigint;
+}
+
+const unreducedOf = (steps: readonly Step[]): readonly Unreduced[] => {
+  const bits = new Map(steps.map(({ name }, index) => [name, 1n << BigInt(index)]));
+  const maskOf = (names: readonly string[]): bigint =>
+    names.reduce((mask, name) => mask | (bits.get(name) ?? 0n), 0n);
   return steps.map((step) => {
-    const { iteration } = step;
-    const key = iteration === undefined ? '' : nameInIteration(iteration.loop, iteration.node);
-    const earlier = earlierByIteration.getOrInsertComputed(key, () => new Map());
-    const needs = storedNeedsOf(step);
-    const usual =
-      needs.size < 2 ? step : { ...step, ...without(impliedBy(needs, step, earlier), needs, step, earlier) };
-    earlier.set(step.name, step);
-    return usual;
+    const required = maskOf(step.require);
+    return { step, bit: maskOf([step.name]), needed: required | maskOf(step.after), required };
   });
+};
+
+const isSubset = (part: bigint, whole: bigint): boolean => (part & whole) === part;
+
+/** Whether `heir` waits for a need of `step` in the same way as that step, so that nothing else is implied for it. */
+const waitsLike = (heir: Step, step: Step): boolean =>
+  advancesPerTarget(heir) ? eachTargetPassesThrough(heir, step) : !advancesPerTarget(step);
+
+/** Whether a `later` step could inherit a need that it does not have itself, and wait for it differently. */
+const hasUnlikeHeir = ({ step, bit, needed, required }: Unreduced, later: readonly Unreduced[]): boolean => {
+  // The steps that would pass the needs on, and those among them that would still ask for success.
+  let passers = bit;
+  let strictPassers = bit;
+  for (const heir of later) {
+    if ((heir.needed & passers) === 0n) continue;
+    const mustSucceed = (heir.required & strictPassers) !== 0n;
+    // Such a step takes care of its own heirs.
+    const hasAll = isSubset(needed, heir.needed) && (!mustSucceed || isSubset(required, heir.required));
+    if (hasAll) continue;
+    if (!waitsLike(heir.step, step)) return true;
+    passers |= heir.bit;
+    if (mustSucceed) strictPassers |= heir.bit;
+  }
+  return false;
+};
+
+/** The step without the needs that are `omitted`. */
+const without = (omitted: Needs, step: Step): Step => {
+  // Always keep the steps whose results this one compares (`only`) or uses as parameters (`values`). A resumed run repeats them, although
+  // the steps in between are done.
+  const valueSources = new Set([...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step));
+  const remaining = (names: readonly string[], kind: NeedKind): readonly string[] =>
+    names.filter((name) => valueSources.has(name) || !covers(omitted, name, kind));
+  return { ...step, require: remaining(step.require, 'ok'), after: remaining(step.after, 'ended') };
+};
+
+const anyHeir: Targeting = { targets: [] };
+
+/** Removes the implied needs from the steps of a plan, or of one iteration of a loop. */
+export const withMinimalNeeds = (steps: readonly Step[]): readonly Step[] => {
+  // If no step lets a target go ahead, all inherit a need alike.
+  const allWaitForAll = steps.every((step) => !advancesPerTarget(step) || step.targets.length === 0);
+  const unreduced = unreducedOf(steps);
+  const earlier = new Map<string, Step>();
+  const reduced = (one: Unreduced, index: number): Step => {
+    const { step } = one;
+    const needs = storedNeedsOf(step);
+    // A cleanup waits for its needs to end, and a step that has failed or was skipped has not waited for its own.
+    if (needs.size < 2 || step.always === true) return step;
+    if (allWaitForAll) return without(impliedBy(needs, { targets: [], waitForAll: true }, earlier), step);
+    const waiter = hasUnlikeHeir(one, unreduced.slice(index + 1)) ? anyHeir : step;
+    return without(dispensableOf(impliedBy(needs, waiter, earlier), needs, earlier), step);
+  };
+  for (const [index, one] of unreduced.entries()) earlier.set(one.step.name, reduced(one, index));
+  return [...earlier.values()];
 };
 
 /** The needs that follow from those of a compiled step, which it may no longer list. */

@@ -7,7 +7,7 @@
  *
  * `Needs` are dependencies: they map the name of an earlier step to whether it must be `ok`, or merely have `ended`.
  */
-import { minimalNeeds, toleratesFailures, type Needs } from '../engine/index.ts';
+import { toleratesFailures, withMinimalNeeds, type Needs } from '../engine/index.ts';
 import {
   nameInIteration,
   type Condition,
@@ -160,15 +160,9 @@ const stepsThatLeaveOut = (
   });
 };
 
-const waitsForAll = ({ content }: Item): boolean => {
-  if (content?.kind === 'plan') return content.group.items.every(waitsForAll);
-  return content?.kind !== 'step' || content.draft.waitForAll === true || content.draft.targets.length === 0;
-};
-
 /** Each step comes after those that it needs. */
 export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): readonly Step[] => {
   const steps = new Map<string, Step>();
-  const allWaitForAll = plan.every(waitsForAll);
   const iterationsByLoop = new Map<string, readonly Step[]>();
   /** By step: its `Scope.tolerant`, with the step itself if it tolerates failures. */
   const tolerantUpTo = new Map<string, readonly TolerantStep[]>();
@@ -246,13 +240,8 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
     // The engine leaves out a node only for the steps that are required directly, by the step or by its loop.
     const required = leftOutBy.filter(({ iteration }) => iteration === scope.iteration);
     const { leavesOutFailed: _, ...fields } = draft;
-    // Omits the needs that other needs imply.
-    const dependencies = minimalNeeds(
-      mergeNeeds([scope.needs, new Map(required.map((other) => [other.name, 'ok']))]),
-      { ...draft, ...resultReferences, always: scope.always },
-      steps,
-      allWaitForAll,
-    );
+    const needs = mergeNeeds([scope.needs, new Map(required.map((other) => [other.name, 'ok']))]);
+    const earlier = [...steps.keys()];
     const step: Step = {
       name,
       ...(scope.iteration && { iteration: scope.iteration }),
@@ -260,7 +249,8 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
       ...(leftOutBy.length > 0 && { leavesOutFailed: true }),
       // A resumed run does the work again that needs the cleanup.
       ...(scope.always && { always: true, repeatOnResume: true }),
-      ...dependencies,
+      require: earlier.filter((other) => needs.get(other) === 'ok'),
+      after: earlier.filter((other) => needs.get(other) === 'ended'),
       when: scope.when,
       ...resultReferences,
       timeoutMs: Math.min(scope.timeoutMs, draft.timeoutMs),
@@ -276,5 +266,8 @@ export const flatten = (plan: readonly Item[], planScope: Scope = topLevel): rea
   };
 
   addPlan(plan, planScope);
-  return [...steps.values()].flatMap((step) => [step, ...(iterationsByLoop.get(step.name) ?? [])]);
+  return withMinimalNeeds([...steps.values()]).flatMap((step) => [
+    step,
+    ...(iterationsByLoop.get(step.name) ?? []),
+  ]);
 };

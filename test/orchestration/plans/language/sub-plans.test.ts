@@ -1,7 +1,6 @@
 /** The compiler, the stored form and the engine together must do what a naive interpreter of nested plans does. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { writePlan } from '../../../../src/cli/runs/plan-outline.ts';
 import { planProblemText, type PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
 import { planView, resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
 import { readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
@@ -139,7 +138,7 @@ describe('random nested plans', { timeout: 100_000 + 200 * numRuns }, () => {
   });
 
   test('pass on the needs that the compiler has omitted from a skipped step', async () => {
-    const skips = fc.subarray(['s1', 's2'], { maxLength: 1 });
+    const skips = fc.subarray(['s1', 's2', 's3'], { maxLength: 2 });
     await fc.assert(
       fc.property(plansWithImpliedNeeds, events, skips, (items, list, names) => {
         const skip = [...new Set([...names, `s${items.length - 2}`])];
@@ -290,6 +289,17 @@ describe('a plan', () => {
     expect(plan.steps.map(({ require }) => require)).toEqual([[], ['backup'], ['build'], ['sub.one']]);
   });
 
+  test.each([
+    ['nothing', []],
+    ['a step on another node', [step('last', 'c')]],
+    ['a cleanup on another node', [step('last', 'c', 'always: true')]],
+    ['a step on the same nodes that requires only the last', [step('last', 'a, b', 'require: s3')]],
+  ])('keeps one need for each step of a tolerant chain that is followed by %s', (_what, rest) => {
+    const chain = [0, 1, 2, 3].map((index) => step(`s${index}`, 'a, b', 'max_failures: 1'));
+    const { plan } = runOf(filesWith({ main: [...chain, ...rest] }));
+    expect(plan.steps.slice(0, 4).map(({ require }) => require)).toEqual([[], ['s0'], ['s1'], ['s2']]);
+  });
+
   describe('whose skipped step requires one directly and through another', () => {
     const runWith = (next: string, skipped: string): PlanRun => {
       const main = [
@@ -307,10 +317,45 @@ describe('a plan', () => {
       expect(started.slice(1)).toEqual(['', 'next@b', '']);
     });
 
-    test('does not show in its outline the need that only a skip uses', () => {
-      let text = '';
-      writePlan({ write: (more: string) => (text += more) }, runWith(step('next', 'a'), 'a').plan);
-      expect(text).toMatch(/^gone +run work +next +a$/m);
+    test('waits for all nodes if its heir does', () => {
+      const main = [
+        step('first', 'a, b'),
+        step('next', 'a'),
+        step('gone', 'a'),
+        step('last', 'a', 'require: gone', 'wait_for_all: true'),
+      ];
+      const run = { ...runOf(filesWith({ main })), skip: ['gone'] };
+      const started = trace(run, 'first@a changed', 'next@a changed', 'first@b changed');
+      expect(started.slice(1)).toEqual(['next@a', '', 'last@a']);
+    });
+
+    test.each(['gone', 'also'])(
+      'asks for success, although a cleanup that requires %s waits for the same steps',
+      (required) => {
+        const main = [
+          step('first', 'a, b'),
+          step('next', 'a'),
+          step('gone', 'a'),
+          step('also', 'a', 'require: gone'),
+          step('last', 'c', `require: ${required}`, 'always: true'),
+        ];
+        const run = { ...runOf(filesWith({ main })), skip: ['gone', 'also'] };
+        const started = trace(run, 'first@a changed', 'next@a changed', 'first@b failed');
+        expect(started.slice(1)).toEqual(['next@a', '', '']);
+      },
+    );
+
+    test('passes the need on through a second skipped step', () => {
+      const main = [
+        step('first', 'a, b'),
+        step('next', 'a'),
+        step('gone', 'a'),
+        step('also', 'a', 'require: gone'),
+        step('last', 'c', 'require: also'),
+      ];
+      const run = { ...runOf(filesWith({ main })), skip: ['gone', 'also'] };
+      const started = trace(run, 'first@a changed', 'next@a changed', 'first@b changed');
+      expect(started.slice(1)).toEqual(['next@a', '', 'last@c']);
     });
 
     test('waits for the nodes that the step in between lacks', () => {

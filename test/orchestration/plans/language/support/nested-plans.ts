@@ -71,16 +71,26 @@ export const runnablePlans = nestedPlans(2).filter((items) => !items.every(isEmp
 
 /** Flat plans in which steps often require a step both directly and through others, which nested plans rarely do. */
 export const plansWithImpliedNeeds: fc.Arbitrary<readonly Item[]> = fc
-  .array(fc.tuple(action, fc.subarray([0, 1], { maxLength: 1 })), { minLength: 4, maxLength: 5 })
+  .array(
+    fc.record({
+      content: action,
+      others: fc.option(fc.subarray([0, 1, 2], { maxLength: 2 }), { nil: undefined, freq: 3 }),
+      isConditional: rarely(6),
+      catchErrors: rarely(8),
+    }),
+    { minLength: 4, maxLength: 6 },
+  )
   .map((drafts) =>
-    drafts.map(([content, others], index) => ({
+    drafts.map(({ content, others, isConditional, catchErrors }, index) => ({
       ...content,
       name: `s${index}`,
-      require: [...new Set([...others, index - 1])]
-        .filter((at) => at >= 0 && at < index)
-        .map((at) => `s${at}`),
-      when: [],
-      catchErrors: false,
+      ...(others && {
+        require: [...new Set([...others, index - 1])]
+          .filter((at) => at >= 0 && at < index)
+          .map((at) => `s${at}`),
+      }),
+      when: isConditional && index > 0 ? [{ step: 's0', is: 'changed' }] : [],
+      catchErrors,
     })),
   );
 
