@@ -12,6 +12,7 @@ import {
   advancesPerTarget,
   conditionHolds,
   isMetBy,
+  limitsOf,
   maySpareNodes,
   needsOf,
   toleratesFailures,
@@ -60,6 +61,10 @@ const yesUnlessAnyNo = (...answers: readonly string[]): string => yesOrNo(!answe
 
 const canBeExcluded = (step: Step): boolean => step.when.length > 0;
 
+/** Siblings have the same conditions, so either both are excluded or neither is. */
+const areSiblings = (step: Step, other: Step): boolean =>
+  canBeExcluded(step) && conditionsText(step) === conditionsText(other);
+
 /** Whether the step's gate can differ by target. A loop skips a node whose failure an earlier step has tolerated. */
 const hasGatesByNode = (step: Step): boolean =>
   advancesPerTarget(step) || isLoop(step) || step.leavesOutFailed === true;
@@ -84,6 +89,13 @@ const partsOf = (need: StepNeed, reader: Step, node: string | undefined): readon
   return hasOutcomeByNode(need, reader) ? [whole, need] : [whole];
 };
 
+/** Whether the outcome of `earlier`, as a whole and on each target of `reader`, also tells if the steps that it requires are ok there. */
+const relaysNeeds = (earlier: Step, reader: Step): boolean =>
+  earlier.leavesOutFailed === true &&
+  // A step that tolerates the loss of all targets is ok even behind a closed gate.
+  limitsOf(earlier).failuresMaxToSucceed < earlier.targets.length &&
+  new Set(reader.targets).isSubsetOf(new Set(earlier.targets));
+
 /** A vote is how one step's outcome counts towards a condition. Returns the one vote that has the same effect as all of these. */
 const combinedVote = (votes: readonly Vote[]): Vote => {
   if (votes.includes('against')) return 'against';
@@ -102,6 +114,7 @@ export class Gates {
   readonly #reports: ReadonlyMap<string, StepReport>;
   /** Derived facts by id, so that steps can share them. */
   readonly #derived = new Map<string, Fact>();
+  readonly #reducedSteps = new Map<Step, Step>();
 
   constructor(builder: NetBuilder, reports: ReadonlyMap<string, StepReport>) {
     this.#builder = builder;
@@ -113,10 +126,8 @@ export class Gates {
     if (step.leavesOutFailed === true && target !== undefined) return this.#sparingGateOf(step, target);
     // With a `node`, needs refer to that node's outcome in the earlier steps. Without one, they refer to those steps as a whole.
     const node = hasGatesByNode(step) ? target : undefined;
-    // A sibling is a needed step with the same conditions. It is excluded exactly when this step is, so one fact about its outcome
-    // decides both the conditions and that need.
-    const isSibling = ({ report }: StepNeed): boolean =>
-      canBeExcluded(step) && conditionsText(report.step) === conditionsText(step);
+    // One fact about a sibling's outcome decides both the conditions and that need.
+    const isSibling = ({ report }: StepNeed): boolean => areSiblings(step, report.step);
     const needs = this.#needsOf(step).flatMap((need) => partsOf(need, step, node));
     const siblings = needs.filter(isSibling);
     const otherNeeds = needs.filter((need) => !isSibling(need));
@@ -139,23 +150,53 @@ export class Gates {
   }
 
   /** The gate of the whole step, and behind it the node's own outcomes in the required steps. */
-  #sparingGateOf(step: Step, node: string): Gate {
-    const whole = { ...this.gateOf(step), reader: `${step.name}/${node}` };
+  #sparingGateOf(planned: Step, node: string): Gate {
+    const step = this.#withoutRelayedNeeds(planned);
+    const reader = `${step.name}/${node}`;
     const [first, ...others] = this.#needsOf(step)
       .filter(
         ({ ok, report: { step: earlier } }) =>
           ok && (canBeExcluded(earlier) || (maySpareNodes(earlier) && earlier.targets.includes(node))),
       )
-      .map((need) => this.#needMetFact(need, node, step));
-    if (first === undefined) return whole;
+      // If a sibling is excluded, so is this step, which then inherits nothing.
+      .flatMap((need) =>
+        areSiblings(step, need.report.step)
+          ? this.#decisionFromNeed(need, node).facts
+          : this.#needMetFact(need, node, step),
+      );
+    if (first === undefined) return { ...this.gateOf(step), reader };
     return {
-      ...whole,
-      facts: [this.#conjunction(step, [first, ...others], node), ...whole.facts],
-      from: (own, ...answers) => {
-        const state = whole.from(...answers);
-        return state === 'open' && own === 'no' ? 'spared' : state;
-      },
+      reader,
+      facts: [this.#conjunction(step, [first, ...others], node), this.#wholeGateFact(step)],
+      from: (own, state) => (state === 'open' && own === 'no' ? 'spared' : (state as GateState)),
     };
+  }
+
+  /** A step that leaves out failed nodes requires every tolerant step above. Reading them all would make the net quadratic. */
+  #withoutRelayedNeeds(step: Step): Step {
+    return this.#reducedSteps.getOrInsertComputed(step, () => {
+      const relayed = new Set(
+        this.#needsOf(step).flatMap(({ ok, report }) =>
+          ok && relaysNeeds(report.step, step) ? report.step.require : [],
+        ),
+      );
+      return { ...step, require: step.require.filter((name) => !relayed.has(name)) };
+    });
+  }
+
+  /** The state of the whole step's gate, decided once for all of its targets. */
+  #wholeGateFact(step: Step): Fact {
+    // No node has a space in its name.
+    const id = `${step.name}/whole gate`;
+    return this.#derived.getOrInsertComputed(id, () => {
+      const labels = {
+        open: `before ${step.name}: ok`,
+        closed: `before ${step.name}: not ok`,
+        ...(canBeExcluded(step) && { out: `not ${conditionsText(step)}` }),
+      };
+      const { facts, from } = this.gateOf(step);
+      return this.#builder.derive(this.#builder.fact(id, labels, { isPooled: true }), facts, from);
+    });
   }
 
   /** Whether the step's targets can start at different times, because each waits for its own part of an earlier step. */
@@ -192,6 +233,15 @@ export class Gates {
     return [...needsByStep.values()];
   }
 
+  /** The needs of an excluded step, without those that a required sibling passes on. */
+  #needsPassedOnBy(step: Step): readonly StepNeed[] {
+    const needs = this.#needsOf(step);
+    const throughSiblings = new Set(
+      needs.flatMap(({ ok, report }) => (ok && areSiblings(step, report.step) ? report.step.require : [])),
+    );
+    return needs.filter(({ report }) => !throughSiblings.has(report.step.name));
+  }
+
   /** Whether the needed step meets the need (`open`), fails it (`closed`) or is excluded (`out`). The decision has exactly one fact. */
   #decisionFromNeed(
     { report, ok, isWhole = false }: StepNeed,
@@ -225,7 +275,7 @@ export class Gates {
     const [directFact] = direct.facts;
     if (directFact === undefined) throw new Error('a need asks one question');
     const { step } = need.report;
-    const inheritedNeeds = canBeExcluded(step) ? this.#needsOf(step) : [];
+    const inheritedNeeds = canBeExcluded(step) ? this.#needsPassedOnBy(step) : [];
     if (inheritedNeeds.length === 0) return directFact;
 
     // What a loop or a cleanup inherits differs from what other steps do.

@@ -17,9 +17,12 @@ export class Fact {
   /** The label of each possible value. */
   readonly labels: ReadonlyMap<string, string>;
   readonly readers = new Set<string>();
+  /** All readers take their tokens from the same places. Each must also read another fact, so that it cannot take two. */
+  readonly #isPooled: boolean;
 
-  constructor(id: string, labelByValue: Readonly<Record<string, string>>) {
+  constructor(id: string, labelByValue: Readonly<Record<string, string>>, isPooled: boolean) {
     this.id = id;
+    this.#isPooled = isPooled;
     this.labels = new Map(Object.entries(labelByValue));
   }
 
@@ -37,7 +40,7 @@ export class Fact {
   }
 
   placeFor(reader: string, value: string): string {
-    return `${this.id}/${value} for ${reader}`;
+    return this.#isPooled ? `${this.id}/${value}` : `${this.id}/${value} for ${reader}`;
   }
 }
 
@@ -116,8 +119,8 @@ export class NetBuilder {
     if (!this.#stepByElementId.has(id)) this.#stepByElementId.set(id, this.currentStep);
   }
 
-  fact(id: string, labelByValue: Readonly<Record<string, string>>): Fact {
-    return new Fact(id, labelByValue);
+  fact(id: string, labelByValue: Readonly<Record<string, string>>, { isPooled = false } = {}): Fact {
+    return new Fact(id, labelByValue, isPooled);
   }
 
   addTransition(transition: PlannedTransition): void {
