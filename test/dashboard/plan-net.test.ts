@@ -75,6 +75,17 @@ describe('the run of a plan as a net', () => {
     ]);
   });
 
+  test('omits a need that matters only if a step is skipped', () => {
+    const steps = [
+      ...step('first', ['a', 'b']),
+      ...step('next', ['a'], { require: ['first'] }),
+      ...step('third', ['a'], { require: ['first', 'next'] }),
+    ];
+    facts = new FakeFacts();
+    put(planRunKey('release', run), writePlanRun({ plan: { ...plan, steps }, noop: false, skip: [] }));
+    expect(view().lanes.at(-1)?.begins).toBe('Starts when next is ok');
+  });
+
   test('says in words when a step begins, and from which places a line leads to it', () => {
     const [web, smoke, announce, undo] = view().lanes;
     expect(web).toMatchObject({ begins: 'Starts with the run', gates: [] });

@@ -1,4 +1,5 @@
 /** What a plan would do, step by step. */
+import { withUsualNeeds } from '../../orchestration/plans/engine/index.ts';
 import {
   comparisonText,
   concurrencyOf,
@@ -67,7 +68,7 @@ const nodesCell = (step: ListedStep): string => {
 };
 
 export const writePlan = (output: OutputStream, plan: Plan): void => {
-  const steps = listedSteps(plan.steps);
+  const steps = listedSteps(withUsualNeeds(plan));
   const stepsByName = new Map(steps.map((step) => [step.name, step]));
   const rows = steps.map((step) =>
     [step.name, doesCell(step), afterCell(step, stepsByName), nodesCell(step)].map(escapeForTerminal),

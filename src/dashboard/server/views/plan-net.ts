@@ -4,6 +4,7 @@
  * Each step is drawn as a lane of places (queued, running, done, failed, skipped), with its nodes as the tokens. A gate links the lane to a
  * place of an earlier step that it waits for. In the code, queued is `toCome`, running is `atWork`, and skipped is `leftOut`.
  */
+import { withUsualNeeds } from '../../../orchestration/plans/engine/index.ts';
 import {
   concurrencyOf,
   stepsNamedBy,
@@ -51,7 +52,7 @@ const netOf = (
     tone,
     status,
     ...(cause !== '' && { cause }),
-    lanes: facts.run.plan.steps.flatMap((step) => {
+    lanes: withUsualNeeds(facts.run.plan).flatMap((step) => {
       const stepView = steps.get(step.name);
       if (stepView === undefined) return [];
       const answer = answers.get(step.name);

@@ -11,7 +11,7 @@ import {
   type PlanRun,
   type Step,
 } from '../../plans/model/index.ts';
-import { planView, settledTargets } from '../../plans/engine/index.ts';
+import { planView, settledTargets, withUsualNeeds } from '../../plans/engine/index.ts';
 
 /** Undefined if no target is left. A step that never had targets, such as an approval, remains. */
 const withoutTargets = (step: Step, isFinished: (node: string) => boolean): Step | undefined => {
@@ -37,7 +37,7 @@ const withoutCompleted = (run: PlanRun): ((step: Step) => Step | undefined) => {
 
 /** The steps that are not skipped, each without the targets that earlier runs have completed. A loop's steps are listed once. */
 export const remainingSteps = (run: PlanRun): readonly ListedStep[] =>
-  listedSteps(run.plan.steps, withoutCompleted(run));
+  listedSteps(withUsualNeeds(run.plan), withoutCompleted(run));
 
 /** The step's `when`, as phrases such as "if smoke is failed" and "where role.output == replica". */
 export const conditionsOf = ({ when, only = [] }: Step): readonly string[] => [

@@ -22,7 +22,7 @@ export type { Approval, OrderFacts, QueuePlace, RunFacts, StateFacts } from './f
 export { takingFirst } from './half-way-first.ts';
 export { HalfWayMarks } from './half-way-marks.ts';
 export { halfWayNodesFor } from './half-way.ts';
-export { withMinimalNeeds, type Needs } from './needs.ts';
+export { withMinimalNeeds, withUsualNeeds, type Needs } from './needs.ts';
 export { overtakenNodes } from './newer-work.ts';
 export {
   finishedOrderState,

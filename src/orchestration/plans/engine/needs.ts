@@ -9,7 +9,7 @@
  * If C is excluded from a run, the steps that need it (its heirs) inherit its needs. Most have them anyway. If one does not, and has other
  * targets, C omits only the needs that are implied for any targets.
  */
-import type { Step } from '../model/index.ts';
+import { nameInIteration, type Plan, type Step } from '../model/index.ts';
 import { advancesPerTarget, needsOf, toleratesFailures, type Need } from './rules.ts';
 
 /** Whether an earlier step must have succeeded (`ok`), or merely have finished (`ended`). */
@@ -162,15 +162,22 @@ const without = (omitted: Needs, step: Step): Step => {
   const valueSources = new Set([...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step));
   const remaining = (names: readonly string[], kind: NeedKind): readonly string[] =>
     names.filter((name) => valueSources.has(name) || !covers(omitted, name, kind));
-  return { ...step, require: remaining(step.require, 'ok'), after: remaining(step.after, 'ended') };
+  const [require, after] = [remaining(step.require, 'ok'), remaining(step.after, 'ended')];
+  const isSame = require.length === step.require.length && after.length === step.after.length;
+  return isSame ? step : { ...step, require, after };
 };
 
 const anyHeir: Targeting = { targets: [] };
 
-/** Removes the implied needs from the steps of a plan, or of one iteration of a loop. */
-export const withMinimalNeeds = (steps: readonly Step[]): readonly Step[] => {
-  // If no step lets a target go ahead, all inherit a need alike.
-  const allWaitForAll = steps.every((step) => !advancesPerTarget(step) || step.targets.length === 0);
+/** If no step lets a target go ahead, all inherit a need alike. */
+const waitsForAll = (step: Step): boolean => !advancesPerTarget(step) || step.targets.length === 0;
+
+/** Removes the implied needs from the steps of a plan, or of one iteration of a loop. An operator can exclude any step. */
+export const withMinimalNeeds = (
+  steps: readonly Step[],
+  mayBeExcluded: (step: Step) => boolean = () => true,
+): readonly Step[] => {
+  const allWaitForAll = steps.every(waitsForAll);
   const unreduced = unreducedOf(steps);
   const earlier = new Map<string, Step>();
   const reduced = (one: Unreduced, index: number): Step => {
@@ -179,12 +186,31 @@ export const withMinimalNeeds = (steps: readonly Step[]): readonly Step[] => {
     // A cleanup waits for its needs to end, and a step that has failed or was skipped has not waited for its own.
     if (needs.size < 2 || step.always === true) return step;
     if (allWaitForAll) return without(impliedBy(needs, { targets: [], waitForAll: true }, earlier), step);
-    const waiter = hasUnlikeHeir(one, unreduced.slice(index + 1)) ? anyHeir : step;
+    const waiter = mayBeExcluded(step) && hasUnlikeHeir(one, unreduced.slice(index + 1)) ? anyHeir : step;
     return without(dispensableOf(impliedBy(needs, waiter, earlier), needs, earlier), step);
   };
   for (const [index, one] of unreduced.entries()) earlier.set(one.step.name, reduced(one, index));
   return [...earlier.values()];
 };
+
+const usualSteps = new WeakMap<Plan, readonly Step[]>();
+
+/** For reports and drawings: the plan's steps, without the needs that matter only if an operator skips a step. */
+export const withUsualNeeds = (plan: Plan): readonly Step[] =>
+  usualSteps.getOrInsertComputed(plan, ({ steps }) => {
+    const levels = Map.groupBy(
+      steps,
+      ({ iteration }) => iteration && nameInIteration(iteration.loop, iteration.node),
+    );
+    const usual = new Map(
+      levels
+        .values()
+        .filter((level) => !level.every(waitsForAll) && level.some((step) => needsOf(step).length > 1))
+        .flatMap((level) => withMinimalNeeds(level, ({ when }) => when.length > 0))
+        .map((step) => [step.name, step]),
+    );
+    return usual.size === 0 ? steps : steps.map((step) => usual.get(step.name) ?? step);
+  });
 
 /** The needs that follow from those of a compiled step, which it may no longer list. */
 export const impliedNeedsOf = (step: Step, earlier: ReadonlyMap<string, Step>): readonly Need[] =>

@@ -1,8 +1,10 @@
 /** The compiler, the stored form and the engine together must do what a naive interpreter of nested plans does. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { writePlan } from '../../../../src/cli/runs/plan-outline.ts';
+import { planNet } from '../../../../src/orchestration/plans/analysis/index.ts';
 import { planProblemText, type PlanRun } from '../../../../src/orchestration/plans/model/index.ts';
-import { planView, resumedRun } from '../../../../src/orchestration/plans/engine/index.ts';
+import { planView, resumedRun, withUsualNeeds } from '../../../../src/orchestration/plans/engine/index.ts';
 import { readPlanRun, writePlanRun } from '../../../../src/orchestration/plans/records/index.ts';
 import type { CompiledPlan } from '../../../../src/orchestration/plans/language/index.ts';
 import { shortOrLong } from '../../../support/length.ts';
@@ -148,6 +150,16 @@ describe('random nested plans', { timeout: 100_000 + 200 * numRuns }, () => {
     );
   });
 
+  test('run the same with the needs that reports show, unless a step is skipped', async () => {
+    await fc.assert(
+      fc.property(plansWithImpliedNeeds, events, (items, list) => {
+        const run = runOf(filesOf(items, 'main', false));
+        compare(items, { ...run, plan: { ...run.plan, steps: withUsualNeeds(run.plan) } }, list);
+      }),
+      { numRuns },
+    );
+  });
+
   test('resume with what is left, and start nothing before what it requires', async () => {
     await fc.assert(
       fc.property(plans, events, events, ({ items, files }, first, second) => {
@@ -277,6 +289,16 @@ describe('a plan', () => {
     });
   });
 
+  test('shows a need that a condition passes on', () => {
+    const main = [
+      step('first', 'a, b'),
+      step('next', 'a'),
+      step('gone', 'a', 'require: [first, next]', 'when: next.changed'),
+      step('last', 'c', 'require: gone'),
+    ];
+    expect(withUsualNeeds(runOf(filesWith({ main })).plan)[2]?.require).toEqual(['first', 'next']);
+  });
+
   test('in lockstep lists a need once, even if the needed step follows one that tolerates failures', () => {
     const main = [
       step('backup', 'a, b', 'max_failures: 1'),
@@ -315,6 +337,15 @@ describe('a plan', () => {
       const run = runWith(step('next', 'a, b', 'max_failures: 1'), 'a, b');
       const started = trace(run, 'first@a failed', 'first@b changed', 'next@b changed');
       expect(started.slice(1)).toEqual(['', 'next@b', '']);
+    });
+
+    test('does not show in its outline or its net the need that only a skip uses', () => {
+      const { plan } = runWith(step('next', 'a'), 'a');
+      let text = '';
+      writePlan({ write: (more: string) => (text += more) }, plan);
+      expect(text).toMatch(/^gone +run work +next +a$/m);
+      const readByGone = planNet(plan).net.places.filter(({ id }) => /yes for gone/.test(id));
+      expect(readByGone.map(({ id }) => id.split('/')[0])).toEqual(['next']);
     });
 
     test('waits for all nodes if its heir does', () => {

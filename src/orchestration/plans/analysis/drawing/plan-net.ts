@@ -6,6 +6,7 @@
  *
  * A loop is drawn as one step. Each of its targets stands for that node's pass through the sub-plan.
  */
+import { withUsualNeeds } from '../../engine/index.ts';
 import type { Plan } from '../../model/index.ts';
 import { Gates } from './gates.ts';
 import { NetBuilder, type PlanNet, type Tokens } from './net-builder.ts';
@@ -17,7 +18,7 @@ export const planNet = (plan: Plan): PlanNet => {
   const builder = new NetBuilder();
   const start = builder.place('start', 'start');
   const reports = new Map(
-    plan.steps
+    withUsualNeeds(plan)
       .filter(({ iteration }) => iteration === undefined)
       .map((step) => [step.name, new StepReport(builder, step)]),
   );
