@@ -87,14 +87,19 @@ const covers = (needs: Needs, name: string, kind: NeedKind): boolean =>
  * The implied needs that may be omitted. If a needed step is excluded from a run, its own needs take its place, and the steps in between
  * may wait for only some of their targets. So those must be listed in `needs`, or be dispensable too.
  */
-const dispensableOf = (implied: Needs, needs: Needs, earlier: ReadonlyMap<string, Step>): Needs => {
+const dispensableOf = (
+  implied: Needs,
+  needs: Needs,
+  earlier: ReadonlyMap<string, Step>,
+  mayBeExcluded: (step: Step) => boolean,
+): Needs => {
   const dispensable = new Map<string, NeedKind>();
   const isMet = (name: string, kind: NeedKind): boolean =>
     covers(needs, name, kind) || covers(dispensable, name, kind);
   for (const dependency of earlier.values()) {
     const kind = implied.get(dependency.name);
     if (kind === undefined) continue;
-    const inherited = needsOf(dependency);
+    const inherited = mayBeExcluded(dependency) ? needsOf(dependency) : [];
     if (!inherited.every(({ step }) => isMet(step, 'ended'))) continue;
     const coversSuccess = inherited.every(({ step, ok }) => !ok || isMet(step, 'ok'));
     dispensable.set(dependency.name, coversSuccess ? kind : 'ended');
@@ -187,7 +192,7 @@ export const withMinimalNeeds = (
     if (needs.size < 2 || step.always === true) return step;
     if (allWaitForAll) return without(impliedBy(needs, { targets: [], waitForAll: true }, earlier), step);
     const waiter = mayBeExcluded(step) && hasUnlikeHeir(one, unreduced.slice(index + 1)) ? anyHeir : step;
-    return without(dispensableOf(impliedBy(needs, waiter, earlier), needs, earlier), step);
+    return without(dispensableOf(impliedBy(needs, waiter, earlier), needs, earlier, mayBeExcluded), step);
   };
   for (const [index, one] of unreduced.entries()) earlier.set(one.step.name, reduced(one, index));
   return [...earlier.values()];

@@ -289,6 +289,20 @@ describe('a plan', () => {
     });
   });
 
+  test.each([
+    [[], ['next']],
+    [['when: probe.changed'], ['gone', 'next']],
+  ])('shows the need for a step in between only if that has a condition: %j', (condition, shown) => {
+    const main = [
+      step('probe', 'a'),
+      step('stop', 'b, c', 'require: []'),
+      step('gone', 'a', 'require: stop', ...condition),
+      step('next', 'c', 'require: gone'),
+      step('last', 'c', 'require: [gone, next]', 'wait_for_all: true'),
+    ];
+    expect(withUsualNeeds(runOf(filesWith({ main })).plan).at(-1)?.require).toEqual(shown);
+  });
+
   test('shows a need that a condition passes on', () => {
     const main = [
       step('first', 'a, b'),
